@@ -1,4 +1,5 @@
-//! How exactly real nodes keep a limit: `scripts/bench-sync` runs it and records what it prints. Arguments name parts of it.
+//! Measures how accurately real nodes enforce a limit. `scripts/bench-sync` runs this benchmark and records its output.
+//! Arguments select the parts to run.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures with real clocks")]
 
@@ -11,31 +12,32 @@ use cluster_tests::{Burst, Client, Cluster, HttpResponse, Node};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Runs for each limit of the sequential client.
+/// The number of runs of the sequential client for each limit.
 const SEQUENTIAL_RUNS_PER_LIMIT: usize = 20;
 
-/// The steady load: 2,500 requests a second for 8.8 s, against 5,000 in ten seconds.
+/// The rate of the steady load. The load runs for 8.8 seconds against a limit of 5,000 requests per ten seconds.
 const STEADY_REQUESTS_PER_SECOND: u32 = 2_500;
 const REQUEST_COUNT: u32 = 22_000;
 const STEADY_HIT_LIMIT: u64 = 5_000;
 const CONNECTION_COUNT: u32 = 48;
 
-/// Bursts for each limit, and how many times the limit each asks for.
+/// The number of bursts for each limit. Each burst sends `OFFERED_LIMIT_MULTIPLE` times the limit.
 const BURSTS_PER_LIMIT: usize = 15;
 const OFFERED_LIMIT_MULTIPLE: u64 = 4;
 
-/// Requests per node. A node sends this many counts at once before it starts to batch them.
+/// The number of requests to each node, each from a new client. A node sends this many counts immediately before it starts to
+/// batch them.
 const FIRST_REQUESTS_PER_NODE: usize = 12;
 
 const FLOOD_REQUESTS: usize = 30_000;
 const FLOOD_ROUNDS: usize = 3;
 
-/// After the start, for the nodes to measure their round-trip times.
+/// The wait after startup, during which the nodes measure their round-trip times.
 const STARTUP_WAIT: Duration = Duration::from_secs(1);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    // cargo adds flags of its own.
+    // Ignore the flags that Cargo adds.
     let named: Vec<String> = std::env::args()
         .skip(1)
         .filter(|name| !name.starts_with('-'))
@@ -94,7 +96,7 @@ async fn main() {
     }
 }
 
-/// Starts nodes whose links have a round-trip time of `millis`, or are plain loopback.
+/// Starts a cluster whose links have a round-trip time of `millis` milliseconds. With 0, the nodes use plain loopback.
 async fn start_cluster(builder: ClusterBuilder, nodes: usize, millis: u64) -> Cluster {
     let builder = builder.node_count(nodes).worker_threads(1);
     let mut cluster = if millis > 0 {
@@ -150,7 +152,7 @@ async fn measure_burst_admissions(nodes: usize, (limit, cost): (u64, u64), round
     );
 }
 
-/// Measures the latency and the datagrams of first requests, one at a time.
+/// Measures the latency and the datagram count of a new client's first request. Requests are sent one at a time.
 async fn measure_first_request_latency(nodes: usize, round_trip: u64) {
     let cluster = start_cluster(Cluster::with_limit(5), nodes, round_trip).await;
     let (mut answers, mut frames) = (Vec::new(), 0.0);
@@ -222,7 +224,7 @@ async fn measure_flood_cpu_time(connections: usize) {
                 .flood(FLOOD_REQUESTS, |number| format!("{round}-{number}"))
                 .await;
             let rate = FLOOD_REQUESTS as f64 / started.elapsed().as_secs_f64();
-            // Replication finishes.
+            // Wait for replication to finish.
             sleep(Duration::from_millis(300)).await;
             let cpu = (cluster.cpu_time() - cpu).as_secs_f64() * 1e6 / FLOOD_REQUESTS as f64;
             let sent = (cluster
@@ -310,7 +312,7 @@ async fn measure_steady_load(mode: &'static str) {
     );
 }
 
-/// The start of the next ten-second window, 20 ms in.
+/// Waits until 20 ms after the start of the next ten-second window, and returns that instant.
 async fn next_window_start() -> Instant {
     let since_epoch = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,5 +1,6 @@
-//! What thousands of HTTPRoutes cost nodes that go by them: `cargo bench -p cluster-tests --bench objects`. `WEIR_BIN` names the
-//! binary; arguments are other numbers of routes. The API server is a false one in this process.
+//! Measures the cost of thousands of HTTPRoutes for the nodes that serve them. Run it with `cargo bench -p cluster-tests
+//! --bench objects`. `WEIR_BIN` names the binary, and arguments override the numbers of routes. A fake API server runs in this
+//! process.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures with real clocks")]
 
@@ -18,7 +19,7 @@ const NODE_COUNT: usize = 3;
 const ROUTE_COUNTS: [usize; 2] = [10, 5_000];
 const ROUTE_CHANGE_COUNT: usize = 20;
 const REQUEST_COUNT: usize = 5_000;
-/// After so long a process has given back what a change took.
+/// The wait for a process to release the memory that it used to apply a change.
 const MEMORY_RELEASE_WAIT: Duration = Duration::from_secs(20);
 
 #[tokio::main(flavor = "current_thread")]

@@ -336,7 +336,7 @@ impl Node {
     /// Returns how far each live peer's clock is ahead of this node's, in milliseconds. Omits unknown offsets.
     ///
     /// # Errors
-    /// See [`Node::json`].
+    /// See [`Node::fetch_admin_json`].
     pub async fn peer_clock_offsets_ms(&self) -> Result<Vec<(String, i64)>, String> {
         let peers = self.fetch_admin_json("/v1/peers").await?;
         let peers = peers["peers"].as_array().ok_or("/v1/peers: no list of peers")?;
@@ -353,7 +353,7 @@ impl Node {
     /// Returns the sorted, distinct IDs of the peers that this node sees in `state`.
     ///
     /// # Errors
-    /// See [`Node::json`].
+    /// See [`Node::fetch_admin_json`].
     pub async fn peer_ids_in_state(&self, state: &str) -> Result<Vec<String>, String> {
         let peers = self.fetch_admin_json("/v1/peers").await?;
         let peers = peers["peers"].as_array().ok_or("/v1/peers: no list of peers")?;

@@ -137,5 +137,5 @@ pub(crate) fn faketime_library_path() -> String {
     format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
 }
 
-/// The search path for tools, independent of the `TOOL_SEARCH_PATH` of the calling shell.
+/// The search path for tools, independent of the `PATH` of the calling shell.
 pub(crate) const TOOL_SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";

@@ -49,7 +49,7 @@ pub trait Node: Send + Sync + 'static {
             from: None,
         }
     }
-    /// Returns the index of each rule that currently counts a client with this name, and the client's key under it.
+    /// Returns the rule index and the client's key for each rule that currently counts the named client.
     fn keys_of(&self, _client: &str) -> Vec<(usize, KeyHash)> {
         Vec::new()
     }
@@ -135,7 +135,7 @@ pub trait Node: Send + Sync + 'static {
 pub enum LimitsChange {
     /// Replaces all limits with these, such as `5/minute`.
     Replace(Vec<String>),
-    /// Replaces the limit of the same period with each of these, and keeps the others.
+    /// Sets each of these limits, replacing any existing limit with the same period. Limits with other periods are kept.
     Amend(Vec<String>),
     /// Reverts to the configured limits.
     TakeBack,
@@ -159,16 +159,16 @@ pub enum AdminError {
 pub trait ClientAdmin: Send + Sync {
     /// Returns every key under which `rule` could count the client `name`.
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash>;
-    /// Returns the key of the group that the consumer `name` counts as, if `rule` counts by group.
+    /// Returns the counter key of the group under which the consumer `name` is counted, if `rule` counts by group.
     fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash>;
     /// Returns the single key that identifies `client` under `rule`.
     ///
     /// # Errors
     /// The client matches no key, or several.
     fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
-    /// Returns the names that the configuration has for `keys`. Hashes all consumers.
+    /// Returns the configured client names for `keys`. Computes the key hash of every consumer to find them.
     fn configured_client_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
-    /// Returns how the selectors of `rule` and its tiers treat the client `name`.
+    /// Returns the tiers of `rule` that apply to the client `name`, and whether the client is exempt or rejected.
     fn select_tiers(&self, rule: &Rule, name: &str) -> TierSelection;
     /// Returns the per-route costs of `rule`, from its `hits.by_route` setting.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
@@ -176,7 +176,7 @@ pub trait ClientAdmin: Send + Sync {
     fn money_rule_names(&self) -> Vec<String>;
     /// Returns the reasons why this node may lack the names of clients.
     fn missing_name_warnings(&self) -> Vec<String>;
-    /// Waits for the peers' counts, and returns the reasons why those of `rule` in `windows` may be incomplete.
+    /// Waits for the peers' counts to arrive. Returns the reasons why the counts of `rule` in `windows` may be incomplete.
     async fn report_completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness;
     /// Writes the limits and bans of individual clients to disk, if snapshots are enabled.
     ///
@@ -192,7 +192,7 @@ pub trait ClientAdmin: Send + Sync {
 /// The gaps and warnings of a usage report, from [`ClientAdmin::report_completeness`].
 #[derive(Clone, Debug, Default)]
 pub struct ReportCompleteness {
-    /// The reasons why the window of a period may lack hits.
+    /// The reasons why hits may be missing from the report, each with the affected period.
     pub gaps: Vec<(Period, String)>,
     /// Warnings that do not make a report incomplete.
     pub warnings: Vec<String>,
@@ -201,9 +201,10 @@ pub struct ReportCompleteness {
 /// The tiers of a rule that apply to one client, from [`ClientAdmin::select_tiers`].
 #[derive(Clone, Debug, Default)]
 pub struct TierSelection {
-    /// The names of the tiers or the rule that can count the client's requests, by precedence. Empty if the client is exempt.
+    /// The names of the tiers that can count the client's requests, in order of precedence. May include the rule itself. Empty
+    /// if the client is exempt.
     pub tiers: Vec<String>,
-    /// Whether the requested model selects the tier, so that the client can use several tiers at once.
+    /// Whether the tier depends on the model named in each request. If so, the client can use several tiers at once.
     pub is_by_model: bool,
     /// The rule or the setting that rejects the client, if any.
     pub rejected_by: Option<String>,

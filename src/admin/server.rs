@@ -76,7 +76,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Stops accepting, lets requests in flight finish for at most `drain`, and closes.
+    /// Stops accepting connections, waits up to `drain` for requests in flight to finish, and closes the listener.
     pub async fn stop(mut self, drain: Duration) {
         self.stop.send_replace(true);
         if tokio::time::timeout(drain, &mut self.task).await.is_err() {

@@ -20,7 +20,7 @@ use super::views::{
 
 pub use weir_telemetry::problem::{format_duration, join_names};
 
-/// A certificate is reported this many seconds before it expires. The alert uses the same value.
+/// The time before a certificate expires at which the status starts to warn, in seconds. The alert uses the same value.
 const CERT_EXPIRY_WARN_SECS: u64 = 14 * 86_400;
 
 /// The data that a status is built from, in addition to [`PeersView`].
@@ -30,7 +30,7 @@ pub struct StatusInputs {
     pub now: UnixMillis,
     /// The sync mode in the queried node's configuration.
     pub mode_configured: Option<SyncMode>,
-    /// The reasons why nodes are not ready, by name and generation; empty for those that are.
+    /// The reasons why each node is not ready, by node name and generation. The list is empty for a ready node.
     pub missing: BTreeMap<(String, u64), Vec<String>>,
     /// The name and generation of nodes that left in an orderly shutdown.
     pub departed: Vec<(String, u64)>,
@@ -55,8 +55,8 @@ pub fn build_status_view(peers: &PeersView, inputs: &StatusInputs) -> StatusView
     status_with(peers, inputs, &cluster, &published.collect())
 }
 
-/// Returns the status with problems that were already detected: `cluster` has the cluster-wide ones, and `local` those of each
-/// node. Ignores `troubles` and `has_share` in `inputs`.
+/// Builds the status from problems that were already detected. `cluster` holds the cluster-wide problems, and `local` holds the
+/// problems of each node. Ignores `troubles` and `has_share` in `inputs`.
 #[doc(hidden)]
 #[must_use]
 pub fn status_with(
@@ -143,7 +143,7 @@ fn unready_finding(node: &NodeStatusView) -> Option<Finding> {
     Some(Finding::new(Urgency::Soon, "node-not-ready", problem, remedy))
 }
 
-/// Returns one finding for each problem, which names all nodes that have it.
+/// Returns one finding for each distinct problem. The finding names all affected nodes.
 fn node_findings(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<Problem>>) -> Vec<Finding> {
     let mut affected: BTreeMap<&Problem, Vec<String>> = BTreeMap::new();
     for NodeStatusView { node, .. } in live {
@@ -281,7 +281,7 @@ mod tests {
             &StatusInputs::default(),
         );
         assert_eq!((status.urgency, status.findings), (Urgency::None, Vec::new()));
-        // A node that does not say whether it is ready, as the first release, is no reason to look.
+        // A node that does not report its readiness, such as a node of the first release, needs no attention.
         assert_eq!(status.nodes[1].ready, None);
     }
 

@@ -1,4 +1,5 @@
-//! Node problems in the form that earlier releases export. Add new variants to [`Problem`] instead. Does no I/O.
+//! Defines node problems in the form that earlier releases made public. Add new kinds of problems to [`Problem`], not to this
+//! module. Does no I/O.
 
 use serde::{Deserialize, Serialize};
 use weir_telemetry::problem::{self, Degradation, Problem};
@@ -16,7 +17,7 @@ pub enum LocalProblem {
     CertificateRefused,
     /// Kubernetes resources have limits or access rules that are not enforced as written.
     PolicyNotEnforced {
-        /// The first resource, and how many others there are.
+        /// The name of the first affected resource, and the number of other affected resources.
         name: String,
         /// The problem of the first resource.
         why: String,
@@ -59,7 +60,7 @@ pub enum LocalProblem {
 }
 
 impl LocalProblem {
-    /// Encodes the leading entries of `problems` for publication to peers.
+    /// Encodes `problems` as text for publication to peers. A long list is truncated.
     #[must_use]
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
     pub fn to_text(problems: Vec<Self>) -> String {
@@ -72,7 +73,7 @@ impl LocalProblem {
         problem::decode(text)
     }
 
-    /// Converts through the JSON form, which both types share.
+    /// Converts this value to a `Problem` through JSON, because both types have the same JSON form.
     pub(super) fn to_problem(&self) -> Option<Problem> {
         serde_json::to_value(self).and_then(serde_json::from_value).ok()
     }

@@ -120,7 +120,7 @@ pub(super) struct StoredCredential {
     pub(super) is_basic_auth: bool,
     pub(super) hash: CredentialHash,
     pub(super) expires_at: Option<UnixMillis>,
-    /// The username or the issuer; `None` for an API key.
+    /// The username of a password credential, or the issuer name of a JWT credential; `None` for an API key.
     pub(super) username_or_issuer: Option<Box<str>>,
 }
 

@@ -118,8 +118,8 @@ impl CredentialSource {
 
 pub(super) struct DuplicateHeader;
 
-/// Returns the value of a header that may occur only once. Duplicates are an error, because an upstream could use the other
-/// value.
+/// Returns the value of a header that may occur only once. Duplicates are an error, because an upstream could use a different
+/// value than the one that Weir checked.
 pub(super) fn single_header<'h>(
     headers: &'h HeaderMap,
     name: &HeaderName,
@@ -131,7 +131,8 @@ pub(super) fn single_header<'h>(
     }
 }
 
-/// Parses the `Authorization` value after the case-insensitive `scheme` (RFC 9110 §11.1) with `read`.
+/// Checks that the `Authorization` header starts with `scheme`, ignoring case (RFC 9110 §11.1), and parses the rest of the
+/// value with `read`.
 fn parse_authorization(
     headers: &HeaderMap,
     scheme: &[u8],

@@ -58,8 +58,8 @@ pub struct ConsumerEntry {
     pub name: String,
     /// The indices of the consumer's groups in the directory.
     pub groups: SmallVec<[usize; 4]>,
-    /// The ID, custom ID and groups for upstream headers, one per line. Prepared header values would take several times the
-    /// memory.
+    /// The consumer's ID, custom ID and groups for upstream headers, separated by newlines. Storing them as separate header
+    /// values would take several times as much memory.
     packed_header_values: Box<str>,
 }
 
@@ -94,7 +94,7 @@ impl ConsumerIndex {
     #[doc(hidden)]
     #[must_use]
     pub fn with_key_expiries(consumers: &[Consumer], expiries: &KeyExpiries) -> Self {
-        // Inserting one at a time needs no list of all memberships, as `collect` does.
+        // Insert the groups one at a time, because `collect` would first build a list of all group memberships.
         let mut groups = BTreeSet::new();
         groups.extend(consumers.iter().flat_map(|one| &one.groups));
         let groups: Box<[String]> = groups.into_iter().cloned().collect();
@@ -131,7 +131,7 @@ impl ConsumerIndex {
         }
     }
 
-    /// Returns the JWKS caches of all issuers, one per URL. The caller must fetch them.
+    /// Returns the JWKS caches of all issuers, one per URL. The caller is responsible for fetching the keys into them.
     #[must_use]
     pub fn published(&self) -> Vec<Arc<JwksCache>> {
         self.issuers.jwks_caches()
@@ -196,8 +196,8 @@ impl ConsumerIndex {
         self.prove(sources, request)
     }
 
-    /// Identifies the caller by the first of `sources` that has a credential. An invalid JWT may be meant for the upstream, so
-    /// the next source is tried.
+    /// Identifies the caller by the first of `sources` that has a credential. If that credential is an invalid JWT, the next
+    /// source is tried, because the JWT may be intended for the upstream.
     ///
     /// # Errors
     /// The credential is missing or invalid.
@@ -277,7 +277,8 @@ impl ConsumerIndex {
         Err(rejection)
     }
 
-    /// Verifies the single JWT found in `sources`. Different tokens are rejected, because an upstream could use another one.
+    /// Verifies the single JWT found in `sources`. A request with several different tokens is rejected, because an upstream
+    /// could use a token that was not verified.
     fn verify_token(
         &self,
         sources: &[CredentialSource],
@@ -377,7 +378,8 @@ fn pack_header_values(consumer: &Consumer) -> Box<str> {
         consumer.custom_id.as_deref(),
         Some(&*groups),
     ];
-    // A configuration has no control characters, but a program can build any consumer.
+    // Drop values that contain the newline separator. A configuration cannot contain control characters, but a consumer built
+    // in code can.
     let header_values = texts.map(|text| text.filter(|text| !text.contains('\n')).unwrap_or_default());
     header_values.join("\n").into()
 }
@@ -594,7 +596,7 @@ mod tests {
             prove(&signed_jwt("web-issuer", "s", ""), "", ""),
             Ok(("web", "-".to_owned()))
         );
-        // Somebody else's token is for somebody else, and a key still says who it is.
+        // A token from an unknown issuer is ignored, and the API key still identifies the consumer.
         let strange = signed_jwt("strange", "old", "");
         assert_eq!(prove(&strange, "", "k1"), Ok(("app", "-".to_owned())));
         assert_eq!(prove("k1", "", ""), Ok(("app", "-".to_owned())));
@@ -611,7 +613,7 @@ mod tests {
                 "{token} {query}"
             );
         }
-        // Without a time, no token is accepted.
+        // If the request is authenticated without a current time, no token is accepted.
         let headers = header_map(&[("authorization", &format!("Bearer {good}"))]);
         let identified = directory.identify(&sources[1..], &headers, "");
         assert_eq!(identified.unwrap_err(), AuthFailure::Missing);

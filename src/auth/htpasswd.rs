@@ -40,7 +40,7 @@ pub struct HtpasswdUser {
 enum Scheme {
     Bcrypt,
     ShaCrypt,
-    /// MD5-crypt with its prefix, which is an input to the digest.
+    /// An MD5-crypt hash. The field holds the hash's prefix, which is an input to the digest.
     Md5Crypt(&'static str),
     /// SHA-1, with or without a salt.
     Sha1,
@@ -80,7 +80,7 @@ impl HtpasswdUser {
         &self.hash
     }
 
-    /// Whether `password` is the user's. This blocks, for up to seconds.
+    /// Returns whether `password` matches the user's hash. Can block for several seconds.
     #[must_use]
     pub fn verify(&self, password: &[u8]) -> bool {
         if password.len() > PASSWORD_BYTES_MAX {
@@ -188,7 +188,8 @@ fn sha1_parts(hash: &str) -> Option<(Vec<u8>, Vec<u8>)> {
     Some((digest.to_vec(), salt.to_vec()))
 }
 
-/// The encoded digest of FreeBSD's MD5-crypt. Apache's variant differs only in its `prefix`, and no maintained crate has it.
+/// Computes the encoded digest of FreeBSD's MD5-crypt, or of Apache's variant, which differs only in `prefix`. No maintained
+/// crate implements Apache's variant.
 fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> Vec<u8> {
     let alternate = Md5::digest([password, salt, password].concat());
     let mut input = [password, prefix.as_bytes(), salt].concat();
@@ -226,7 +227,7 @@ mod tests {
 
     const TEST_PASSWORD: &str = "correct horse: ünïcode";
 
-    /// Made with `openssl passwd`, libxcrypt and Python's hashlib.
+    /// Password hashes generated with `openssl passwd`, libxcrypt and Python's hashlib.
     const TEST_PASSWORD_HASHES: &[&str] = &[
         "$2y$04$abcdefghijklmnopqrstuueGdW.bh0/bPS/jDn18or0btjpZvnMI.",
         "$6$rounds=1000$saltsalt$atoo6IFfhJtxMCkTR/w5rwD1eTqWt6fKrYzBkvuDyXLo0jdjscWGY8Ah3p7hh1.Ldy.0nJCariuJ/N57V64w60",

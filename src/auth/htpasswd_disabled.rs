@@ -24,7 +24,7 @@ impl HtpasswdUser {
         &self.name
     }
 
-    /// Returns the rest of the line.
+    /// Returns the unparsed password hash, which is the part of the line after the username.
     #[must_use]
     pub fn hash(&self) -> &str {
         &self.hash

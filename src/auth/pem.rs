@@ -1,4 +1,4 @@
-//! Tells inline PEM (RFC 7468) from a file path, and redacts it.
+//! Distinguishes inline PEM (RFC 7468) from a file path, and redacts inline PEM.
 
 use std::fmt;
 use std::path::Path;

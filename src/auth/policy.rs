@@ -10,8 +10,8 @@ use crate::jwt::token::TokenPolicy;
 pub struct AuthConfig {
     /// The locations to search for a credential, in order. The first credential found is used.
     pub from: Vec<CredentialSource>,
-    /// Whether one credential of each kind in `from` is required (JWT, API key, password). The last one identifies the
-    /// consumer.
+    /// Whether a request needs one credential of each kind (JWT, API key, password) that `from` lists. The last credential
+    /// identifies the consumer.
     pub each_kind: bool,
     /// Whether credentials are removed before the request is sent upstream.
     pub hide_credentials: bool,

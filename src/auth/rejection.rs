@@ -33,7 +33,7 @@ pub enum TokenRejection {
     Algorithm,
     /// The issuer's JWKS must be fetched before the token can be verified.
     KeysUnavailable,
-    /// A JWKS fetched after the key ID was first seen does not contain it.
+    /// The token's key ID is missing from a JWKS that was fetched after the ID was first seen.
     UnknownKey,
     /// No key verifies the signature.
     Signature,
@@ -106,7 +106,7 @@ impl TokenRejection {
 pub enum AuthFailure {
     /// The request has no credential.
     Missing,
-    /// The credential belongs to no consumer, or one location has several.
+    /// The credential matches no consumer, or one location in the request holds several credentials.
     Wrong,
     /// The request has a JWT whose issuer's keys have not been fetched yet.
     Undecided,

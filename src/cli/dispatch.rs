@@ -23,7 +23,8 @@ pub fn main(words: &[OsString]) -> ExitCode {
             .get(1)
             .is_some_and(|word| word == "run" || word == "ratelimit")
     {
-        // Signals must not end a node while it parses its arguments. The command tries again, and reports a failure.
+        // Install the signal handlers early, so that a signal cannot end the node during argument parsing. Errors are ignored,
+        // because the command repeats this call and reports any failure.
         drop(weir_gateway::ControlSignals::heeded());
     }
     let ratelimit = ["weir".into(), "ratelimit".into()];

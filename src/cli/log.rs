@@ -1,4 +1,5 @@
-//! Sets up the log: its filter, its writer, which escapes control characters in untrusted text, and the last messages of a process.
+//! Sets up logging: the filter, the writer, and the output of panics and fatal errors. The writer escapes control characters in
+//! untrusted text.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
@@ -23,8 +24,8 @@ pub(super) fn parse_log_filter(text: &str) -> Result<EnvFilter, ParseError> {
     EnvFilter::try_new(directives.join(","))
 }
 
-/// Lowers the level of a directive from `trace` to `debug`. The canonical form always ends with the level, which also covers
-/// `TRACE`, `5` and a target without a level.
+/// Lowers the level of a directive from `trace` to `debug`. Works on the directive's canonical form, which always ends with the
+/// level. It therefore also handles `TRACE`, `5` and a target without a level.
 fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
     let canonical = directive.parse::<Directive>()?.to_string();
     Ok(match canonical.strip_suffix("trace") {
@@ -63,7 +64,8 @@ pub(super) fn print_startup_error(error: impl std::fmt::Display) {
     print_final_message(&error.to_string());
 }
 
-/// Prints the error that ends a command. In a node, it does not hang if standard error is stalled.
+/// Prints the error that ends a command. If the process runs a node, this function does not hang when standard error is
+/// stalled.
 pub(super) fn print_fatal(error: &anyhow::Error) {
     print_final_message(&format!("weir: {error:#}"));
 }
@@ -141,7 +143,7 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
     let out = weir_telemetry::output::start_log_output().context("failed to start the log thread")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        // These would go directly to standard error, which can block or panic.
+        // The subscriber would write its internal errors directly to standard error, which can block or panic.
         .log_internal_errors(false);
     let coloured = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let format = match config.json {

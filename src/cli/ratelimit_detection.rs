@@ -1,4 +1,5 @@
-//! Recognizes a container that was configured for envoyproxy/ratelimit, so that one image serves both uses. Pure.
+//! Detects a container that was configured for envoyproxy/ratelimit, so that one image can run as either the gateway or the
+//! rate limit service. Does no I/O.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -22,10 +23,10 @@ const GATEWAY_VARIABLES: [&str; 5] = [
     "WEIR_RATELIMIT_LISTEN",
 ];
 
-/// Returns whether the command line `words` stands for `weir ratelimit`. `is_set` tests an environment variable.
+/// Returns whether the command line `words` should be treated as `weir ratelimit`. `is_set` tests an environment variable.
 ///
-/// The entry point of envoyproxy/ratelimit is `/bin/ratelimit`, which ignores its arguments. That of Weir's image is `weir`,
-/// with the default argument `run`. No otherwise valid command line changes its meaning.
+/// The entry point of envoyproxy/ratelimit is `/bin/ratelimit`, which ignores its arguments. The entry point of Weir's image is
+/// `weir`, with the default argument `run`. This detection never changes the meaning of a command line that is already valid.
 pub(super) fn is_ratelimit_invocation(words: &[OsString], is_set: impl Fn(&str) -> bool) -> bool {
     let is_program = |word: &OsString| Path::new(word).ends_with("ratelimit");
     let is_foreign_flag = |word: &OsString| {
@@ -64,7 +65,7 @@ mod tests {
             ("weir --version", "RUNTIME_ROOT", false),
             ("weir status", "RUNTIME_ROOT", false),
             ("weir", "RUNTIME_ROOT", false),
-            // Its flags are parsed.
+            // An explicit `weir ratelimit` is not rewritten, so that its flags are parsed.
             ("weir ratelimit --help", "RUNTIME_ROOT", false),
         ] {
             let words: Vec<_> = line.split(' ').map(Into::into).collect();

@@ -46,7 +46,8 @@ pub(super) struct RenderedOutput {
     pub(super) json: String,
 }
 
-/// Prints the output of `render` once, or repeatedly in watch mode. Returns the value that `render` returned with it.
+/// Prints the output of `render` once, or repeatedly in watch mode. `render` also produces a value, which this function
+/// returns.
 ///
 /// # Errors
 /// `render` fails, which ends the watch, or standard output cannot be written.

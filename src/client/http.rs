@@ -59,11 +59,11 @@ impl Response {
     }
 }
 
-/// Makes one request over a connection of its own. `address` is `host:port` or `http://host:port`.
+/// Makes one request over a new connection. `address` is `host:port` or `http://host:port`.
 ///
 /// # Errors
-/// The address does not parse or connect, the exchange fails or takes longer than [`TIMEOUT`], or the
-/// body is larger than [`BODY_BYTES_MAX`]. A response of any status is no error.
+/// The address is invalid or unreachable, the exchange fails or takes longer than [`TIMEOUT`], or the body is larger than
+/// [`BODY_BYTES_MAX`]. An HTTP error status is not an error.
 pub async fn request(
     method: Method,
     address: &str,
@@ -215,7 +215,8 @@ async fn connect(authority: &str) -> anyhow::Result<SendRequest<Full<Bytes>>> {
     let stream = TcpStream::connect(authority).await?;
     stream.set_nodelay(true)?;
     let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-    // Ends when the sender is dropped or the server closes; a failure reaches the caller via the sender.
+    // The connection task ends when the sender is dropped or the server closes the connection. Errors reach the caller through
+    // the sender.
     tokio::spawn(connection);
     Ok(sender)
 }
@@ -287,7 +288,8 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let mut client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
             let server = tokio::spawn(async move {
-                // Two requests on the first connection, then a close; one on the second.
+                // The server answers two requests on the first connection and closes it. It then answers one request on the
+                // second connection.
                 for requests in [2, 1] {
                     let (mut stream, _) = listener.accept().await.unwrap();
                     for _ in 0..requests {

@@ -39,8 +39,8 @@ impl Clock {
         self.start.elapsed()
     }
 
-    /// Converts the wall-clock time `at` to monotonic time. It has sub-millisecond precision, because requests wait for the
-    /// work done at the start of a window.
+    /// Converts the wall-clock time `at` to monotonic time, with sub-millisecond precision. Precision matters because requests
+    /// wait for the work that is scheduled for the start of a window.
     pub(super) fn to_monotonic(self, at: UnixMillis) -> Duration {
         let ahead = Duration::from_millis(at.0).saturating_sub(since_epoch());
         self.monotonic().saturating_add(ahead)

@@ -20,11 +20,12 @@ struct FlushState {
 }
 
 impl Flusher {
-    /// Wakes the gossip thread, unless a request is already pending. The future completes once that thread has sent all urgent
-    /// counts.
+    /// Requests a flush, and wakes the gossip thread unless a request is already pending. The future completes once the gossip
+    /// thread has sent all urgent counts.
     ///
-    /// The flush sees everything that the caller counted before: both sides are read-modify-writes of the same flag, so either
-    /// this call reads `false` and wakes, or the gossip thread's swap comes after it and synchronises with it.
+    /// The flush includes everything that the caller counted before this call, because both threads atomically swap the same
+    /// flag. If this call reads `false`, it wakes the gossip thread. If it reads `true`, the gossip thread's swap comes later
+    /// and synchronizes with this call.
     pub fn request(&self) -> impl Future<Output = ()> + Send + use<> {
         let ticket = self.state.last_issued_ticket.fetch_add(1, Ordering::AcqRel) + 1;
         if !self.state.is_flush_requested.swap(true, Ordering::AcqRel) {
@@ -45,7 +46,7 @@ impl Flusher {
         is_requested.then(|| self.state.last_issued_ticket.load(Ordering::Acquire))
     }
 
-    /// Completes all requests up to `ticket`, whose counts have been sent.
+    /// Completes all flush requests up to and including `ticket`. Call it after the counts of those requests have been sent.
     pub(super) fn complete_flushes_through(&self, ticket: u64) {
         self.state.last_flushed_ticket.send_replace(ticket);
     }

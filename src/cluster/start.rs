@@ -35,7 +35,7 @@ impl Cluster {
         Self::start_with(config, me, limiter, Signals::default())
     }
 
-    /// Like [`Cluster::start`], with `signals` that the caller has already shared.
+    /// Like [`Cluster::start`], but uses existing `signals`, which the caller has already shared with the request threads.
     ///
     /// # Errors
     /// Those of [`Cluster::start`].

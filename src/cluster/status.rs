@@ -22,7 +22,8 @@ pub struct ClusterStatus {
     pub sealing_key: Option<String>,
     /// The number of keys that are accepted for decryption.
     pub key_count: usize,
-    /// Whether this node has received all counts that one peer had when this node joined.
+    /// Whether this node has caught up with at least one peer: it has received all counts that the peer had when this node
+    /// joined.
     pub caught_up: bool,
     /// Statistics of the roster and the shares in bounded mode.
     pub escrow: EscrowStats,

@@ -165,7 +165,7 @@ async fn three_nodes_find_each_other_and_keep_one_limit() {
     for _ in 0..2 {
         for (index, node) in nodes.iter().enumerate() {
             admitted += u32::from(node.try_admit_request());
-            // The next request goes elsewhere once that node has heard of this one.
+            // Wait until the next node has received this count before sending it a request.
             let next = &nodes[(index + 1) % nodes.len()];
             wait_until("the count arrives", || total_hits(next) == u64::from(admitted)).await;
         }
@@ -266,7 +266,7 @@ async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
     })
     .await;
     assert_eq!(a.limiter.mode(), SyncMode::Local);
-    // The node that set it goes; those that heard of it tell on.
+    // The node that set the mode leaves. The remaining nodes must pass the mode on to a new node.
     b.cluster.leave(WAIT_TIMEOUT).await.unwrap();
     let late = default_node_options("d").with_seed(&a).start();
     wait_until("a joiner adopts the mode", || {
@@ -363,8 +363,8 @@ async fn a_switch_to_bounded_mode_holds_for_windows_that_start_after_it_was_anno
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(a.cluster.set_mode(SyncMode::Bounded).await.unwrap(), set);
-    // Those that join later with the old mode in their files decide by the switch as it was announced, whoever
-    // tells them.
+    // Nodes that join later are still configured with the old mode. They must adopt the mode switch as it was first announced,
+    // regardless of which peer they learn it from.
     let first = gossip("0").with_seed(&a).start();
     wait_until("a joiner adopts the switch", || first.cluster.mode() == set).await;
     let second = gossip("1").with_seed(&first).start();
@@ -466,7 +466,7 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     // A bad file changes nothing.
     std::fs::write(file("a"), "not a key").unwrap();
     let before = nodes[0].frames_received();
-    // At rest a frame comes each second, as often as the file is read.
+    // An idle node receives one frame per second and reads the key file once per second, so the frame count serves as a timer.
     wait_until("it is read again", || nodes[0].frames_received() > before + 3).await;
     assert_eq!(nodes[0].cluster.status().key_count, 1);
 }

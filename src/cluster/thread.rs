@@ -217,7 +217,8 @@ impl GossipThread {
                 Ok(result) => result.map_err(|reason| format!("{reason:#}").into()),
                 Err(_) => Err("it panicked; the message is above".into()),
             };
-            // Before logging, which may fail or block: this signal shuts the node down.
+            // Send the outcome before logging, because logging may fail or block, and the outcome triggers the node's
+            // shutdown.
             outcome_sender.send_replace(Some(outcome.clone()));
             if let Err(reason) = &outcome {
                 error!(%reason, "the gossip thread has stopped");
@@ -341,7 +342,7 @@ fn replication_config(config: &Config) -> ReplicationConfig {
         significance: config.sync.significance,
         min_replicas: config.sync.min_replicas,
         max_clock_skew: config.sync.max_clock_skew,
-        // Independent of the current mode, which may change while rows are stored.
+        // The retention does not depend on the current sync mode, because the mode may change while rows are stored.
         grace: weir_core::bounded::row_retention(default.grace, config.bounded.skew),
         ..default
     }
@@ -351,7 +352,7 @@ fn replication_config(config: &Config) -> ReplicationConfig {
 /// starts.
 #[derive(Debug, Default)]
 pub struct Signals {
-    /// Wakes the gossip thread. A flush that is requested before the thread starts is handled first.
+    /// Wakes the gossip thread. If a flush is requested before the thread starts, the thread handles it as soon as it starts.
     pub flusher: Flusher,
     /// Becomes true once the node is [ready](ClusterHandle::ready).
     pub ready: watch::Sender<bool>,

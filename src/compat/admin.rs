@@ -6,7 +6,7 @@ use weir_admin::views::{ClientWindowView, RankedView, RuleView};
 /// The full response of `GET /v1/limits`. It also parses as a [`weir_admin::views::LimitsView`], whose fields are stable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RankingView {
-    /// The ID of the responding node. A node that omits it does not count denials.
+    /// The ID of the responding node. If the ID is absent, the node does not count denied requests.
     #[serde(default)]
     pub node_id: Option<String>,
     /// The number of counters whose windows have not ended, including those that `limits` omits.

@@ -148,7 +148,7 @@ impl Config {
     /// Adds the listeners, routes, upstreams, rules and consumers of `others`.
     ///
     /// # Errors
-    /// Both use the same name for different things, or the same address.
+    /// The two configurations use the same name for different things, or use the same address.
     pub fn beside(self, others: Self) -> Result<Self, ConfigErrors> {
         current::Config::merge(self.convert(), others.convert()).map(Convert::convert)
     }
@@ -214,7 +214,7 @@ impl Config {
         self.current().to_json()
     }
 
-    /// Returns the keys that differ in `next` and that a reload cannot change.
+    /// Returns the keys of the settings that differ in `next` and require a restart to change.
     #[must_use]
     pub fn needing_restart(&self, next: &Self) -> Vec<String> {
         self.current().changes_needing_restart(&next.current())
@@ -236,12 +236,13 @@ impl Config {
         self.clone().convert()
     }
 
-    /// Converts the internal `config`, which was parsed from `layer`. Fails if the conversion would drop a setting, so no list
-    /// of newer keys is needed.
+    /// Converts the internal `config`, which was parsed from `layer`, to the public type. Fails if the conversion would drop a
+    /// setting. This check detects newer settings without a list of their keys.
     pub(super) fn without_loss(config: &current::Config, layer: &Layer) -> Result<Self, ConfigErrors> {
         let released: Self = config.clone().convert();
         let mut kept = released.current();
-        // Not a setting: the secrets themselves are kept. `weir::cli::args::RunArgs::load` reads them again at each reload.
+        // `secret_files` is not a setting, so dropping it is not a loss. The secret values are kept, and
+        // `weir::cli::args::RunArgs::load` reads the files again at each reload.
         kept.secret_files.clone_from(&config.secret_files);
         if kept == *config {
             return Ok(released);
@@ -257,7 +258,7 @@ impl Config {
     }
 }
 
-/// Returns the path of the first value of `written` that `kept` lacks or changes, such as `.routes[0].auth`.
+/// Returns the path of the first value in `written` that is missing or different in `kept`, such as `.routes[0].auth`.
 fn first_difference(written: &Value, kept: &Value) -> Option<String> {
     match written {
         Value::Object(entries) => entries

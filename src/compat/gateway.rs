@@ -62,8 +62,8 @@ impl Gateway {
         Self::start_with(config.into()).await
     }
 
-    /// Runs a node until SIGTERM or SIGINT, and prints its addresses to standard output. Calls `load` at startup, on SIGHUP, and
-    /// when one of `files` has changed, if `reload.interval` is set.
+    /// Runs a node until SIGTERM or SIGINT, and prints its addresses to standard output. Calls `load` at startup and on SIGHUP.
+    /// If `reload.interval` is set, also calls `load` when one of `files` has changed.
     ///
     /// # Errors
     /// The first configuration is invalid, an address cannot be bound, or a thread of the node has failed.
@@ -101,8 +101,8 @@ impl Gateway {
         self.0.bound_addresses()
     }
 
-    /// Applies the configuration that `load` returns, and returns whether that succeeded. Otherwise nothing changes, and the log
-    /// has the errors.
+    /// Applies the configuration that `load` returns, and returns whether that succeeded. On failure, the previous
+    /// configuration stays active and the errors are logged.
     pub async fn reload_with(
         &mut self,
         load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,

@@ -21,8 +21,10 @@ impl<T> Convert<T> for T {
     }
 }
 
-/// Declares the released form of the struct after `as`, and conversions in both directions, also inside `Vec` and `Option`.
-/// The `added` block has the value of each newer field for programs that cannot set it.
+/// Declares the released (public) form of a struct, whose internal form is named after the keyword `as`. Also implements
+/// conversions in both directions, including for `Vec` and `Option` of the struct.
+///
+/// The `added` block gives a default value for each field that exists only in the internal form.
 macro_rules! released_struct {
     (
         $(#[$attribute:meta])*

@@ -29,7 +29,7 @@ pub struct Item {
 pub struct InterpolatedString {
     /// The text with the values filled in.
     pub text: String,
-    /// The byte range and variable name of each such part of `text`, from left to right.
+    /// The byte range and variable name of each part of `text` that came from an environment variable, from left to right.
     pub variable_spans: Vec<(Range<usize>, String)>,
 }
 
@@ -129,7 +129,8 @@ impl Item {
         }
     }
 
-    /// Creates a scalar that a configuration file writes with variable references.
+    /// Creates a scalar that is written to a configuration file with its environment variable references, instead of their
+    /// values.
     #[doc(hidden)]
     pub fn interpolated(origin: &Origin, secret: InterpolatedString) -> Self {
         Self::text(origin, &secret.text).with_variable_references(secret)
@@ -143,7 +144,8 @@ impl Item {
         self
     }
 
-    /// Replaces each scalar for which `write` returns a text. `child` derives the context of a key from that of its section.
+    /// Calls `write` for each scalar in the tree, and replaces the scalar's text if `write` returns a new text. `context` is
+    /// passed down the tree: `child` takes a section's context and a key, and returns the context for that key's value.
     pub(crate) fn rewrite_scalars<P: Copy>(
         &mut self,
         context: P,
@@ -252,7 +254,8 @@ impl Item {
         self.entries().map(|(key, _)| key)
     }
 
-    /// Appends to the list under `key` the `names` that it lacks, ignoring case. Creates the list if needed.
+    /// Appends each of `names` to the list under `key`, unless the list already contains it (ignoring case). Creates the list
+    /// if needed.
     #[doc(hidden)]
     pub fn append_missing_names(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
         let mut items = match self.get(key).map(|item| &item.kind) {

@@ -18,7 +18,7 @@ pub const CERTIFICATES_MAX: usize = 10_000;
 /// The maximum number of (host, match) pairs, which determines the size of the route table.
 pub const HOST_MATCHES_MAX: usize = 100_000;
 
-/// The maximum number of (host, match) pairs when each counts once for every listener that its route names.
+/// The maximum number of (host, match) pairs across listeners. A pair counts once for each listener that its route names.
 pub const LISTENER_MATCHES_MAX: usize = 1_000_000;
 
 /// The maximum number of distinct regular expressions. Equal ones share their compiled form.

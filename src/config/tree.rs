@@ -107,12 +107,12 @@ impl Node {
         }
     }
 
-    /// Returns whether it is null or an empty list.
+    /// Returns whether this node is null or an empty list.
     pub fn is_empty_list(&self) -> bool {
         matches!(&self.value, Value::Null) || matches!(&self.value, Value::List(nodes) if nodes.is_empty())
     }
 
-    /// Whether it is null, an empty list or an empty mapping.
+    /// Returns whether this node is null, an empty list or an empty mapping.
     pub(crate) fn is_empty(&self) -> bool {
         self.is_empty_list() || matches!(&self.value, Value::Map(entries) if entries.is_empty())
     }

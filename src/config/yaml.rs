@@ -1,4 +1,4 @@
-//! The bounds that every YAML reader applies to size, nesting and aliases. Pure.
+//! The limits on size, nesting and aliases that every YAML reader applies. This module does no I/O.
 //!
 //! A [`Budget`] counts parser events, so a text is rejected before an alias is expanded. Readers that use serde call
 //! [`Budget::check`] first, and then parse with [`serde_options`].
@@ -78,10 +78,10 @@ impl Budget {
         }
     }
 
-    /// Counts `text` up to its first syntax error, which is left for the reader to report.
+    /// Counts `text` against the budget. Stops at the first syntax error, which the YAML reader reports later.
     ///
     /// # Errors
-    /// The bound that is exceeded, and the line.
+    /// Returns the exceeded limit and the line number.
     pub fn check(&mut self, text: &str) -> Result<(), (BoundError, usize)> {
         self.count_text_bytes(text).map_err(|exceeded| (exceeded, 1))?;
         let mut events = Parser::new_from_str(text).map_while(Result::ok);
@@ -91,7 +91,8 @@ impl Budget {
         })
     }
 
-    /// Starts `text`, whose events are then passed to [`Self::count_event`].
+    /// Begins a new text and counts its length against the budget. The caller then passes the text's parser events to
+    /// [`Self::count_event`].
     pub(crate) fn count_text_bytes(&mut self, text: &str) -> Result<(), BoundError> {
         self.open_collections.clear();
         self.sizes_by_anchor.clear();
@@ -102,7 +103,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Counts an event before the reader acts on it.
+    /// Counts a parser event against the budget. Call it before the YAML reader processes the event.
     pub(crate) fn count_event(&mut self, event: &Event<'_>) -> Result<(), BoundError> {
         let one = |bytes| ExpandedSize {
             value_count: 1,
@@ -188,8 +189,10 @@ impl Budget {
     }
 }
 
-/// Returns the options for a text that has passed [`Budget::check`]. They lift the library's own limits, which differ and
-/// ignore the length of aliased text. Errors quote no text, because it may be a secret.
+/// Returns the parser options for a text that has passed [`Budget::check`].
+///
+/// The options disable the library's own limits, which differ from Weir's and ignore the length of aliased text. They also keep
+/// the input out of error messages, because it may contain secrets.
 #[cfg(feature = "gateway")]
 #[must_use]
 pub fn serde_options() -> serde_saphyr::Options {

@@ -52,7 +52,8 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Returns a receiver of the sync state of the objects in use. It is updated only after those objects have been translated.
+    /// Returns a receiver that reports whether the Kubernetes objects in use come from the API server or from the cache. The
+    /// value changes only after the objects have been translated.
     #[must_use]
     pub fn sync_state(&self) -> watch::Receiver<SyncState> {
         self.sync_state.clone()
@@ -83,9 +84,9 @@ impl Handle {
 
 /// Starts the controller on a dedicated thread.
 ///
-/// `translate` is called with all objects once they are listed and after each change, never concurrently. It may be slow:
-/// changes in the meantime are batched. It must extract the configuration itself; the controller writes the statuses and
-/// Services that it returns. Only the Secrets and `ConfigMap`s that `references` returns are loaded.
+/// `translate` is called with all objects after the initial list and after each change, never concurrently. It may be slow,
+/// because changes that arrive during a call are batched. It must extract the configuration itself: the controller only writes
+/// the returned statuses and Services. Secrets and `ConfigMap`s are loaded only if `references` returns them.
 ///
 /// # Errors
 /// The client configuration is invalid, or the thread cannot be started. An unreachable API server is not an error.

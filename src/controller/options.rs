@@ -17,8 +17,8 @@ pub struct Options {
     pub watched_namespaces: Vec<String>,
     /// The options for writing statuses and Services; `None` disables all writes.
     pub leader: Option<LeaderOptions>,
-    /// A file that caches the objects for starting without the API server. It contains Secrets, so it belongs on a
-    /// memory-backed volume.
+    /// A file that caches the Kubernetes objects, so that the node can start while the API server is down. It contains Secrets,
+    /// so it belongs on a memory-backed volume.
     pub cache_file: Option<PathBuf>,
     /// The timeouts and intervals.
     pub timing: Timing,
@@ -34,8 +34,8 @@ pub struct LeaderOptions {
     /// The labels of all Services that the controller creates. Services with these labels that are no longer desired are
     /// deleted.
     pub service_labels: BTreeMap<String, String>,
-    /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
-    /// Kubernetes deletes them on uninstall.
+    /// The name of a Service of the Weir installation, in this node's namespace. If that Service exists, it becomes the owner
+    /// of the Services that this node creates, so that Kubernetes deletes them on uninstall.
     pub owner_service: String,
 }
 
@@ -71,7 +71,7 @@ pub struct Timing {
 impl Default for Timing {
     fn default() -> Self {
         Self {
-            // Too short to notice, yet it batches the endpoint changes of a rollout.
+            // This delay is too short to notice, but long enough to batch the endpoint changes of a rollout.
             change_batch_delay: Duration::from_millis(20),
             status_batch_delay: Duration::from_secs(1),
             initial_sync_timeout: Duration::from_secs(10),
@@ -84,8 +84,8 @@ impl Default for Timing {
             lease_duration: Duration::from_secs(15),
             renew_interval: Duration::from_secs(5),
             resync_interval: Duration::from_secs(60),
-            // Longer than `watch_idle_timeout`, so that missed events are known by then. Recreating a load balancer costs more than
-            // keeping it.
+            // Longer than `watch_idle_timeout`, so that a broken watch is detected before a Service is deleted. Recreating a
+            // load balancer costs more than keeping it.
             service_delete_delay: Duration::from_secs(120),
             cache_write_interval: Duration::from_secs(5),
         }

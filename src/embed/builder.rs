@@ -11,9 +11,11 @@ use crate::{Error, RateLimiter};
 
 /// The response header in which a handler reports the cost of a request under a refundable rule.
 const COST_HEADER: &str = "x-weir-cost";
-/// A placeholder header for the `for` selector that a tier requires, although only gateway nodes evaluate it.
+/// A placeholder header name for a tier's `for` selector. The configuration requires a selector, but only gateway nodes
+/// evaluate it.
 const PLACEHOLDER_TIER_HEADER: &str = "x-weir-tier";
-/// A placeholder gossip address that distinguishes a local limiter from a configured one. It is never bound.
+/// The placeholder gossip address of a local limiter, which is never bound. Validation uses it to detect whether the
+/// application has set an address.
 const LOCAL_ADDRESS: &str = "127.0.0.1:0";
 
 /// Configures a [`RateLimiter`]. Settings have the defaults and bounds of the gateway's configuration file.
@@ -89,28 +91,31 @@ impl Builder {
         self
     }
 
-    /// Lets the cost of a request under a `rule` of [`Builder::rule`] be corrected: by [`Permit::settle`](crate::Permit::settle), or
-    /// in a layer by the response header `x-weir-cost`, which clients do not see.
+    /// Allows the cost of a request under `rule` to be corrected after admission. The rule must come from [`Builder::rule`].
     ///
-    /// Each key then needs up to three counters per window. Bounded mode does not support it.
+    /// Correct the cost with [`Permit::settle`](crate::Permit::settle) or, in a layer, with the response header `x-weir-cost`.
+    /// Clients do not see that header.
+    ///
+    /// Each key then needs up to three counters per window. Bounded mode does not support refundable rules.
     pub fn refundable(mut self, rule: &str) -> Self {
         self.refundable_rules.push(rule.to_owned());
         self
     }
 
-    /// Declares the rules that the application uses, if it shares a configuration with gateway nodes. [`Builder::start`] fails
-    /// unless all of them exist and can be enforced, and accepts any other rules.
+    /// Declares the rules that the application uses, for a configuration that is shared with gateway nodes. [`Builder::start`]
+    /// fails if a declared rule is missing or cannot be enforced. Other rules need not be enforceable.
     pub fn uses(mut self, rules: impl IntoIterator<Item: Into<String>>) -> Self {
         self.used_rules.extend(rules.into_iter().map(Into::into));
         self
     }
 
-    /// Reads rules and other settings from the text of a gateway configuration file. The other methods override it, but rules
-    /// must come either from here or from [`Builder::rule`].
+    /// Reads rules and other settings from the text of a gateway configuration file. Other builder methods override these
+    /// settings. Rules must come either from this file or from [`Builder::rule`], not from both.
     ///
-    /// Uses `rules`, `cluster`, `dns`, `sync`, `bounded` and `limits`, except `limits.snapshot`. Other sections are only validated,
-    /// except for their password hashes, JWT keys and log filter.
-    /// Secrets can be written as `${NAME}` or `${file:PATH}`; those of unused sections need not be available.
+    /// The limiter uses `rules`, `cluster`, `dns`, `sync`, `bounded` and `limits`, except `limits.snapshot`. Other sections are
+    /// validated but not used. Their password hashes, JWT keys and log filter are not validated.
+    ///
+    /// Secrets can be written as `${NAME}` or `${file:PATH}`. The secrets of unused sections need not be available.
     pub fn config(mut self, yaml: impl Into<String>) -> Self {
         self.config_yaml = Some(yaml.into());
         self
@@ -217,7 +222,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Returns the rule `name` for `method` to extend. The error suggests the equivalent configuration `key`.
+    /// Returns the rule `name`, so that the builder method `method` can modify it. If there is no such rule, the error suggests
+    /// setting `key` in the configuration instead.
     fn rule_named(&mut self, name: &str, method: &'static str, key: &str) -> Result<&mut Value, Error> {
         self.rules
             .iter_mut()
@@ -244,7 +250,7 @@ impl Builder {
     }
 }
 
-/// Rejects the settings for finding peers that would have no effect.
+/// Returns an error if peer discovery settings are present but would have no effect.
 fn validate_discovery(config: &Config, topology: Topology) -> Result<(), Error> {
     let cluster = &config.cluster;
     let names = || cluster.seeds.iter().chain(&cluster.dns);

@@ -20,7 +20,7 @@ pub struct Decision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Denial {
-    /// A window or a token bucket lacks the cost of the request.
+    /// The cost of the request exceeds what remains in a window or a token bucket.
     Limit,
     /// All concurrency slots are in use.
     Concurrency,

@@ -19,7 +19,7 @@ use weir_telemetry::clock::wall_clock;
 use crate::Error;
 use crate::rule::RuleSet;
 
-/// Threads beyond this number share the cache lines of their decision counts.
+/// The number of shards of the decision counters. If there are more threads than shards, some threads share a cache line.
 const DECISION_COUNT_SHARDS: usize = 16;
 
 /// A cluster member without listeners.
@@ -53,7 +53,7 @@ pub(crate) enum Topology {
 pub(crate) enum DecisionAttempt {
     /// The decision is final.
     Decided(FinalDecision),
-    /// The request must wait; [`Node::finish`] completes it.
+    /// The request must wait; [`Node::finish_decision`] completes it.
     Pending(Box<PendingStep>),
 }
 
@@ -170,7 +170,7 @@ impl Node {
                 }
             },
         };
-        // Announced here, because the caller may drop the request before it polls `finish`.
+        // Announce the decision now, because the caller may drop the request before it polls `finish_decision`.
         let (hold, announcement) = self.record_and_announce(&decision, charges, now);
         let verdict = FinalDecision {
             decision,
@@ -185,7 +185,7 @@ impl Node {
         })
     }
 
-    /// Continues an [`Attempt::Pending`].
+    /// Waits for the step of a [`DecisionAttempt::Pending`], and returns the final decision.
     pub(crate) async fn finish_decision(&self, charges: &[Charge], wait: PendingStep) -> FinalDecision {
         let (verdict, announcement) = match wait {
             PendingStep::Announcement(verdict, announcement) => (verdict, Some(announcement)),
@@ -206,7 +206,7 @@ impl Node {
         verdict
     }
 
-    /// Records and announces a final decision. Costs that depend on the response are counted provisionally, in a [`Hold`].
+    /// Records and announces a final decision. Costs that depend on the response are counted provisionally, in a [`CostHold`].
     fn record_and_announce(
         &self,
         decision: &Decision,
@@ -236,10 +236,11 @@ impl Node {
         (hold, self.decider.start_gossip_flush(decision.due))
     }
 
-    /// Records that the application uses the rule at `index` without holding slots, in case it gets a concurrency limit.
+    /// Records that the application uses the rule at `index` without holding concurrency slots. If the rule later gets a
+    /// concurrency limit, that limit can then be reported as not enforced.
     pub(crate) fn mark_rule_used_without_slots(&self, index: usize) {
         let is_used = &self.rules_used_without_slots[index];
-        // Written once, so that threads share the cache line.
+        // Write the flag only once, so that later calls do not invalidate its cache line for other threads.
         if !is_used.load(Ordering::Relaxed) {
             self.decision_counts
                 .mark_rule_unenforced(&self.rule_at(index).name);
@@ -291,7 +292,7 @@ impl CostHold {
     pub(crate) fn settle(&mut self, states: &mut [WindowState], cost: impl Fn(usize, Hits) -> u64) {
         if let Some(reservation) = self.reservation.take() {
             let due = self.decider.limiter().settle(reservation, states, cost);
-            // The count is sent without a wait. Until it arrives, peers count the hold.
+            // Send the settled count without waiting for it to arrive. Until it does, peers count the provisional cost.
             drop(self.decider.start_gossip_flush(due));
         }
     }

@@ -14,8 +14,8 @@ pub enum Problem {
     DuplicateNodeId,
     /// These peers have other rules or identity settings. The rules that differ are counted separately.
     ConfigurationDiffers(Vec<String>),
-    /// `weir limits set` has given these rules a concurrency limit. Calls of `check` do not count toward it, unlike those of
-    /// `acquire` and layers. The other limits of the rules apply.
+    /// `weir limits set` has added a concurrency limit to these rules, but the application calls `check`, which takes no slot.
+    /// Only `acquire` and layers enforce concurrency limits. The other limits of the rules still apply.
     ConcurrencyNotEnforced(Vec<String>),
     /// Counters, bans or token bucket levels were dropped in the last five minutes for lack of room.
     TableFull,

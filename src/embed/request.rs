@@ -84,7 +84,8 @@ impl<'a> Request<'a> {
         if verdict.decision.denier().is_some() {
             return Ok(Err(Decision::new(&verdict.decision, &[charge])));
         }
-        // Any bucket takes tokens back, but only the windows of a refundable rule do.
+        // Token buckets always support refunds. Windows support them only if the rule is refundable, and then a hold already
+        // exists.
         if verdict.cost_hold.is_none() && !verdict.decision.windows.iter().any(WindowState::is_window) {
             verdict.cost_hold = Some(CostHold::new(node, &[charge], &verdict.decision, wall_clock()));
         }
@@ -145,8 +146,10 @@ impl Permit {
         self.settle(0)
     }
 
-    /// Replaces the cost of the request with its actual `cost`, which may be higher. A bucket carries the excess as debt. A
-    /// window counts at most its limit, and is corrected only if it is the one that counted the request.
+    /// Replaces the cost of the request with its actual `cost`, which may be higher.
+    ///
+    /// A token bucket carries any excess as debt. A window counts at most its limit. Only the window that counted the request
+    /// is corrected, not a later one.
     ///
     /// # Errors
     /// [`Error::UnsupportedRule`] if the rule has windows and is not [refundable](crate::Builder::refundable), or

@@ -10,7 +10,7 @@ use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, St
 
 use crate::Error;
 
-/// The configured rules by name, with the reason for those that only the gateway can enforce.
+/// The configured rules by name. For a rule that only the gateway can enforce, the entry is an error with the reason.
 pub(crate) struct RuleSet(HashMap<String, Result<Arc<EnforceableRule>, String>>);
 
 /// A rule that this crate can enforce.
@@ -67,8 +67,8 @@ impl RuleSet {
 
     /// Fails if a required rule cannot be enforced. If `used` is not empty, it lists the required rules.
     ///
-    /// Otherwise, with `may_share` (the file may be shared with a gateway), only some rules must work, and the others cause a
-    /// warning.
+    /// If `used` is empty, all rules are required, unless `may_share` indicates that the file may be shared with a gateway. In
+    /// that case one enforceable rule is enough, and unenforceable rules only cause a warning.
     pub(crate) fn require_enforceable(&self, used: &[String], may_share: bool) -> Result<(), Error> {
         if !used.is_empty() {
             return used.iter().try_for_each(|name| self.get(name).map(drop));
@@ -130,7 +130,7 @@ impl EnforceableRule {
     }
 }
 
-/// Returns the reason as the error if `rule` would not be enforced as written.
+/// Checks that this crate can enforce `rule` as written. The error is the reason why it cannot.
 fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
     use weir_core::CountBy::{All, Claim, Consumer, Cookie, Header, Ip};
     if !matches!(

@@ -85,7 +85,7 @@ pub struct SimArgs {
 }
 
 pub(crate) fn parse_upstream_delay(text: &str) -> Result<Duration, String> {
-    // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
+    // The upper bound keeps a response within the HTTP client's timeout, even after the longest wait for a lease.
     parse_duration_in_range(text, Duration::from_millis(1), Duration::from_secs(2))
 }
 

@@ -30,7 +30,7 @@ if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
 /// How long a counter outlives its window.
 const COUNTER_EXPIRY_GRACE: Duration = Duration::from_secs(5);
-/// The path whose requests are not counted, as the baseline for the latency of counting.
+/// The path that is not rate limited. Its requests provide the baseline for measuring the latency that rate limiting adds.
 const UNLIMITED_PATH: &str = "/free";
 
 type ReferenceBody = BoxBody<Bytes, hyper::Error>;
@@ -47,10 +47,10 @@ struct RedisCounter {
     limit: WindowLimit,
 }
 
-/// Prints its address, and serves on a free loopback port until the process is killed.
+/// Runs the reference gateway on a free loopback port until the process is killed. Prints the address at startup.
 ///
 /// # Errors
-/// The limit is not a window, Redis is unreachable, or no port is free.
+/// The limit is not a window limit, Redis is unreachable, or no port is free.
 pub async fn run(args: &ReferenceGatewayArgs) -> anyhow::Result<()> {
     args.limit.map_or(Ok(()), check_limit_supported)?;
     let counter = match (&args.redis, args.limit) {

@@ -7,7 +7,7 @@ use weir_core::CountBy;
 
 use crate::config::addresses::BoundAddresses;
 
-/// Returns the line that lists the addresses of a node. People read it, and so do programs that start a node.
+/// Returns the startup line that lists the addresses of a node. Programs that start a node also parse this line.
 pub(crate) fn listening_line(config: &Config, addresses: &BoundAddresses) -> String {
     let urls = config.listen.iter().map(|listener| {
         let scheme = if listener.tls.is_some() { "https" } else { "http" };

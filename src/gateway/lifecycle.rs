@@ -102,7 +102,7 @@ impl Gateway {
         let mut signals = StopSignals::install()?;
         raise_file_limit(config.proxy.connections_max);
         let mut gateway = Self::start(config).await?;
-        // Loading has left free memory, which counts toward the budget.
+        // Release the memory that was freed while loading the configuration, because it still counts toward the memory budget.
         deferred_drop::drop_in_background(());
         gateway.print_banner(source)?;
         gateway.reopen_log_on_signal(reopen);
@@ -139,7 +139,7 @@ impl Gateway {
         Self::start_with_standalone(config, None).await
     }
 
-    /// Like [`Self::start`]. With `attachment`, the caller starts the rate limit service.
+    /// Like [`Self::start`]. If `attachment` is set, the caller is responsible for starting the rate limit service.
     pub(crate) async fn start_with_standalone(
         config: Config,
         attachment: Option<StandaloneParts>,
@@ -156,7 +156,8 @@ impl Gateway {
             folder.with_context(|| format!("cannot write snapshots to {path} (`limits.snapshot.path`)"))?;
         }
         if config.kubernetes.enabled {
-            // A policy that has not arrived yet may report the previous window. `maintain_history` ends this.
+            // Keep all ended windows until the Kubernetes rules arrive, because a rule may report usage for the previous
+            // window. `maintain_history` then restores normal expiry.
             let (start, end) = (UnixMillis(0), UnixMillis(u64::MAX));
             limiter.counters().keep_ended(Some(Window { start, end }));
         }
@@ -269,8 +270,8 @@ impl Gateway {
         &self.bound_addresses
     }
 
-    /// Reports not ready, and keeps serving for `proxy.drain_delay` so that load balancers can react. In the second half of the
-    /// delay, when they send no new clients, remaining clients are asked to reconnect elsewhere.
+    /// Reports not ready, and keeps serving for `proxy.drain_delay` so that load balancers can react. By the second half of the
+    /// delay, load balancers send no new clients, and the node asks its remaining clients to reconnect elsewhere.
     pub async fn begin_drain(&self) {
         self.node_parts.is_draining.store(true, Ordering::Release);
         if let Some(objects) = &self.kubernetes {
@@ -377,8 +378,9 @@ fn start_proxy(
         .with_context(|| format!("cannot open the access log {}", config.access_log.path))?;
     let tracer = RequestTracer::start(config).context("failed to set up tracing (`tracing.endpoint`)")?;
     let shared = Arc::new(shared.with_access_log(log).with_tracer(tracer));
-    // Clients wait until this node has its peers' counts. After a fast restart, requests arrive before any load balancer
-    // notices that the node is not ready, and it would admit hits that the cluster has already used.
+    // Client requests wait until this node has its peers' counts. After a fast restart, requests arrive before any load
+    // balancer notices that the node is not ready. Without the counts, the node would admit requests above the cluster-wide
+    // limit.
     let is_open = if config.has_replicated_rules() {
         startup.watch_readiness()
     } else {

@@ -12,8 +12,9 @@ use weir_core::gossip::codec::FRAME_VERSION_LEASES;
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
 
-/// Checks the files and addresses of `config` at `now`; blocks, and changes nothing. A finding with `is_fault` prevents a
-/// start. Addresses cause only warnings, because their current listener may exit before the start, or be this node.
+/// Checks the files and addresses of `config` at `now`, with blocking I/O and without side effects. A finding with `is_fault`
+/// prevents a start. An address in use is only a warning, because the process that listens on it may exit before the start, or
+/// may be this node.
 #[must_use]
 pub fn preflight_check(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut findings = inspect_files(config, now);
@@ -59,8 +60,8 @@ fn check_cargo_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     })
 }
 
-/// Warns if `%2F` is passed undecoded. ingress-nginx decodes it before it matches a path, and the access controls of Ingresses
-/// rely on that.
+/// Warns if `%2F` in request paths is left undecoded. ingress-nginx decodes `%2F` before it matches a path, and the access
+/// controls of Ingresses rely on that decoding.
 fn check_escaped_slashes(config: &Config) -> Option<FileFinding> {
     let problem = "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`";
     let remedy = "use `check` or `refuse` if any Ingress restricts access";
@@ -123,7 +124,7 @@ fn check_access_log(config: &Config) -> Option<FileFinding> {
 fn check_upstream_weights(config: &Config) -> Vec<FileFinding> {
     let routes = config.routes.iter().enumerate();
     let unserved = routes.filter(|(_, route)| match &route.action {
-        // The model selects the upstream.
+        // On this route, the requested LLM model selects the upstream, so weights do not apply.
         _ if (config.extensions.llm(route)).is_some_and(|llm| !llm.upstreams_by_model.is_empty()) => false,
         RouteAction::Split(parts) => parts.iter().all(|part| part.weight == 0),
         _ => false,

@@ -30,7 +30,7 @@ pub(super) struct ProblemSources {
 }
 
 impl ProblemSources {
-    /// Returns the inputs of the monitor, for a node that may also have the rate limit `service`.
+    /// Converts these parts to the inputs of the problem monitor. `service` is the node's rate limit service, if it has one.
     pub(super) fn into_monitor_sources(
         self,
         service: Option<Arc<RatelimitMetrics>>,

@@ -24,11 +24,12 @@ use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
 
-/// The pause after a reload, so that requests routed under the previous rules reach the limiter before the rules change again.
-/// The limiter retains those rules while a request waits.
+/// The pause after a reload. It lets requests that were routed under the previous rules reach the limiter before the rules
+/// change again. Once a request waits in the limiter, the limiter retains the rules for that request.
 pub(super) const PAUSE_AFTER_RELOAD: Duration = Duration::from_millis(10);
 
-/// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
+/// The interval between retries of Kubernetes resources that could not be applied as written, for example because a port was in
+/// use.
 const KUBERNETES_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a reload failed and changed nothing.
@@ -52,7 +53,8 @@ impl ReloadFailure {
 }
 
 impl Gateway {
-    /// Reopens the access log at each of `signals`, as nginx does at SIGUSR1. The task also runs during reloads and shutdown.
+    /// Spawns a task that reopens the access log whenever `signals` fires, as nginx does on SIGUSR1. The task keeps running
+    /// during reloads and shutdown.
     pub(super) fn reopen_log_on_signal(&self, mut signals: Signal) {
         let reopen = self.proxy.access_log_reopener();
         tokio::spawn(async move {
@@ -82,7 +84,8 @@ impl Gateway {
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             {
-                // This future outlives changes of the resources, which may come more often than the files are polled.
+                // Keep this future across Kubernetes changes. They may be more frequent than file polls, so recreating it each
+                // time could prevent polling.
                 let mut file_change = pin!(wait_for_file_change(&config, &mut files));
                 let file_error = self.node_parts.reload_stats.last_error.load_full();
                 loop {
@@ -170,7 +173,7 @@ impl Gateway {
         self.node_parts.reload_stats.last_error.store(first_reason);
     }
 
-    /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
+    /// Logs a warning for each rule with a runtime override, because the override takes precedence over the reloaded file.
     fn warn_about_overrides(&self) {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());

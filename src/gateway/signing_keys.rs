@@ -1,7 +1,8 @@
-//! Reports token issuers whose signing keys this node lacks, and keeps such a node from replacing one that has them.
+//! Reports JWT issuers whose signing keys this node lacks, and delays the node's readiness so that it does not replace a node
+//! that has the keys.
 //!
-//! A node waits only before it is first ready, and only while a peer serves with those keys. An issuer's outage therefore
-//! stops a rollout, but never leaves the cluster without a ready node.
+//! Only the node's first readiness is delayed, and only while a ready peer has those keys. An issuer's outage therefore stops a
+//! rollout, but never leaves the cluster without a ready node.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -44,7 +45,8 @@ pub(super) struct SigningKeyReadinessGate {
 }
 
 impl SigningKeyReadinessGate {
-    /// Whether the node must still wait. Call it only when all other conditions are met, because the first `false` is final.
+    /// Returns whether the node must still wait for signing keys. Call this only when all other readiness conditions are met:
+    /// after returning `false` once, it always returns `false`.
     pub(super) fn must_wait(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
         if !self.has_opened.load(Relaxed) && !peer_has_keys_we_lack(proxy, cluster, monitor) {
             self.has_opened.store(true, Relaxed);

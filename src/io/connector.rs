@@ -17,7 +17,7 @@ use tower::ServiceExt as _;
 
 use crate::resolver::{NameServers, look_up};
 
-/// The head start of each connection attempt over the next (RFC 8305 §5).
+/// The delay before the next connection attempt starts while the previous one is still pending (RFC 8305 §5).
 const HAPPY_EYEBALLS_DELAY: Duration = Duration::from_millis(250);
 
 /// Connects to external services. Callers apply their own timeout.
@@ -39,7 +39,8 @@ pub enum HttpConnection {
 }
 
 impl Connector {
-    /// Uses `name_servers`, or the system's if there are none, and the proxies in the process environment.
+    /// Creates a connector that uses the proxies set in the process environment. It resolves names with `name_servers`, or with
+    /// the system's name servers if the list is empty.
     pub fn new(name_servers: &[SocketAddr]) -> Self {
         Self::with_environment(name_servers, |name| std::env::var(name).ok())
     }
@@ -169,8 +170,8 @@ fn parse_no_proxy(entry: &str) -> (&str, Option<u16>) {
     (host.trim_matches(['[', ']']).trim_end_matches('.'), port)
 }
 
-/// Percent-encodes the credentials in the proxy `url`. After a plain `/` or `#`, the password would be parsed as the host and
-/// appear in errors.
+/// Percent-encodes the credentials in the proxy `url`. With an unescaped `/` or `#` in them, the password would be parsed as
+/// the host and appear in error messages.
 fn encode_credentials(url: &str) -> String {
     let start = url.find("://").map_or(0, |index| index + "://".len());
     let Some((credentials, host)) = url[start..].rsplit_once('@') else {
@@ -200,7 +201,8 @@ fn interleave_families(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + u
         .flatten()
 }
 
-/// Starts the next attempt when one fails or takes [`HAPPY_EYEBALLS_DELAY`], and returns the first connection.
+/// Connects to `addresses` in order, and returns the first connection that succeeds. The next attempt starts when an attempt
+/// fails, or after [`HAPPY_EYEBALLS_DELAY`].
 async fn race_connections(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let (mut attempts, mut first_error) = (JoinSet::new(), None);
     loop {

@@ -26,8 +26,8 @@ pub fn bind_per_thread(address: SocketAddr, threads: usize) -> io::Result<(Socke
     bind_overlapping(address, threads)
 }
 
-/// Like [`bind_per_thread`], for an address that overlaps one that this process already listens on. Cannot detect whether another program
-/// of the same user shares it too.
+/// Like [`bind_per_thread`], for an address that overlaps an existing listener of this process. This function cannot detect
+/// whether another program of the same user also listens on the address.
 ///
 /// # Errors
 /// The address cannot be bound.
@@ -95,8 +95,8 @@ pub fn is_routable(address: SocketAddr) -> bool {
         .is_some_and(|code| unroutable.contains(&code))
 }
 
-/// Raises the soft limit of open files to the hard limit, and returns it. Shells and systemd default to 1,024, for the sake of
-/// programs that use `select`.
+/// Raises the soft limit of open files to the hard limit, and returns the new limit. Shells and systemd set a low default of
+/// 1,024 for compatibility with `select`.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(

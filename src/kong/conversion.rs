@@ -17,7 +17,7 @@ pub struct Conversion {
     pub yaml: String,
     /// The Weir configuration as a layer. Errors in it point to locations in the Kong file.
     pub layer: Layer,
-    /// The Kong settings that have no equivalent, each with Weir's behavior, in file order.
+    /// The Kong settings that have no equivalent in Weir, in file order. Each finding describes what Weir does instead.
     pub findings: Vec<ConfigError>,
     /// The summary of how the routes were converted.
     pub summary: ConversionSummary,
@@ -28,7 +28,7 @@ pub struct Conversion {
 pub struct TreeConversion {
     /// The Weir configuration.
     pub document: Item,
-    /// The Kong settings that have no equivalent, each with Weir's behavior.
+    /// The Kong settings that have no equivalent in Weir. Each finding describes what Weir does instead.
     pub findings: Vec<ConfigError>,
 }
 
@@ -58,14 +58,15 @@ pub fn convert_all(
     to_conversion(sources, &root, policies, Substitutions::default(), variables)
 }
 
-/// Converts files to the text of a configuration file, in which the variables of secret settings remain references and need not
-/// be set. The layer of the result has dummy values for unset variables, so it must not serve requests.
+/// Converts Kong files to the text of a Weir configuration file. Environment variables in secret settings are written as
+/// references, and need not be set. The `layer` of the result has dummy values for unset variables, so it must not be used to
+/// serve requests.
 ///
 /// # Errors
-/// As [`convert`], and if the value of a vault reference would be written.
+/// As [`convert`]. Also fails if the output would contain the value of a vault reference.
 pub fn export(sources: &[KongFile], variables: VariableLookup<'_>) -> Result<Conversion, ConfigErrors> {
     let mut root = input::merge_files(sources)?;
-    // Valid as a key, a header value and base64, and unique.
+    // The dummy value is unique to each variable, and is valid as an API key, as a header value and as base64.
     let dummy_value = |name: &str| {
         CredentialHash::of_key(name.as_bytes())
             .to_string()

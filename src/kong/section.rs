@@ -13,7 +13,7 @@ pub(crate) trait PutIfPresent {
     /// Sets `key` if there is a `value`.
     fn set_if_some(&mut self, key: &str, value: Option<impl ToString>);
 
-    /// Sets a `key` whose default is `false`.
+    /// Sets `key` to `true` if `is_on`. Otherwise omits the key, whose default is `false`.
     fn set_if_true(&mut self, key: &str, is_on: bool) {
         self.set_if_some(key, is_on.then_some(true));
     }

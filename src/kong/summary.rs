@@ -1,4 +1,4 @@
-//! Counts the routes that are equivalent to Kong's, different or closed.
+//! Counts the converted routes that behave as in Kong, that behave differently, or that are closed (return 503).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ pub struct ConversionSummary {
 /// A Kong route, with the key paths of the records that configure it.
 pub(super) struct RouteSummaryEntry {
     pub(super) key_paths: Vec<String>,
-    /// The cause that closes the route, if any.
+    /// The reason why the route returns 503 instead of forwarding requests, if it does.
     pub(super) fail_closed_reason: Option<String>,
 }
 

@@ -36,8 +36,9 @@ pub struct Options {
     pub namespace: String,
     /// The name of this installation within the namespace; a valid label value.
     pub instance: String,
-    /// Whether Weir runs alongside another controller that still serves the objects. If so, it writes no status, and omits the
-    /// requested addresses and annotations from the Gateways' Services, because they could move DNS records.
+    /// Whether Weir runs alongside another controller that still serves the objects. If so, Weir writes no statuses. It also
+    /// omits the requested addresses and annotations from the Gateways' Services, because those settings could move DNS
+    /// records.
     pub is_trial: bool,
     /// The labels that select exactly Weir's pods.
     pub pod_labels: BTreeMap<String, String>,
@@ -60,9 +61,11 @@ pub struct Options {
     pub reserved_names: ReservedConfigNames,
     /// Ports that the node's configuration file or another process uses.
     pub reserved_ports: BTreeSet<u16>,
-    /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
+    /// Whether the node has system CA certificates. If not, routes reject all requests for backends that need those
+    /// certificates.
     pub has_system_roots: bool,
-    /// The names of rules that conflict with their runtime override. These rules are enforced as written, under another name.
+    /// The names of the rules that conflict with a limit change made at runtime. Each is enforced as configured, but under
+    /// another name.
     pub conflicting_overrides: BTreeSet<String>,
     /// The current time in RFC 3339, for the `lastTransitionTime` of conditions.
     pub now: String,

@@ -43,7 +43,8 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     let ingresses = Ingresses::read(objects, options, &mut Diagnostics::default(), notes);
     let secrets = ingresses.secrets().chain(options.default_certificate.clone());
     found.extend(secrets.map(|name| (Kind::Secret, name)));
-    // Even without an Ingress, so that the first one is never served before the ConfigMap's allowlist is known.
+    // Load the ConfigMap even if no Ingress exists yet, so that the first Ingress is never served without the ConfigMap's
+    // allowlist.
     if options.take_over.contains("nginx") {
         found.insert((Kind::ConfigMap, options.nginx_config_map.name()));
     }

@@ -22,8 +22,8 @@ use crate::monitor::{Monitor, MonitorSources};
 /// the 30 s grace period of Kubernetes.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A node that has not joined its cluster yet. Listeners are bound in this phase, so that an address in use is a startup error
-/// that peers never see.
+/// A node that has not joined its cluster yet. Listeners are bound in this phase, so a node whose address is already in use
+/// fails before any peer sees it.
 pub struct Startup {
     replica: ReplicaId,
     limiter: Arc<Limiter>,

@@ -90,7 +90,7 @@ pub fn departed(members: &[Member]) -> Vec<Incarnation> {
     left.map(|member| incarnation(&member.replica)).collect()
 }
 
-/// Returns the `peers` of `this` in the order of their IDs, without dead ones that have `departed` or restarted.
+/// Returns the `peers` of the node `this`, sorted by ID. Omits dead peers that have restarted or are listed in `departed`.
 #[must_use]
 pub fn current_peers(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation]) -> Vec<NodeView> {
     let departed: HashSet<_> = departed.iter().collect();

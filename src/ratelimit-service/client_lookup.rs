@@ -132,7 +132,7 @@ impl ClientLookup<'_> {
     }
 }
 
-/// Converts `key` into the identity that `rule` counts, which is the same as for a proxied request.
+/// Converts `key` into the identity that `rule` counts. A proxied request with the same key gets the same identity.
 pub(super) fn identity_from_key<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,

@@ -12,7 +12,8 @@ use weir_telemetry::clock::wall_clock;
 
 use crate::descriptors::tree::{Descriptor, DescriptorTree, Entry};
 
-/// The maximum number of keys that contain values from requests. Further values are counted under the configured key.
+/// The maximum number of statistics keys that contain values from requests. Beyond this number, hits are recorded under the key
+/// of the configured descriptor.
 const REQUEST_DERIVED_KEYS_MAX: usize = 32_768;
 /// The maximum number of keys of any kind.
 const STAT_KEYS_MAX: usize = 4 * REQUEST_DERIVED_KEYS_MAX;
@@ -213,7 +214,8 @@ impl EnvoyStats {
     /// src/limiter/base_limiter.go).
     pub(crate) fn record_hits(&self, stats: &LimitStats, hit: HitSample) {
         let HitSample { hits, limit, .. } = hit;
-        // A denial can come from a peer's count that has not been replicated yet.
+        // Make the count consistent with the decision. A denial can be caused by a peer's count that has not been replicated
+        // yet.
         let after = if hit.is_over_limit {
             hit.count_after_hits.max(limit + 1)
         } else {
@@ -235,7 +237,7 @@ impl EnvoyStats {
 
     /// Returns the counters above zero, sorted by name.
     pub(super) fn counters(&self) -> Vec<(String, u64)> {
-        // Copied first, so that a call that adds a key does not wait for the formatting.
+        // Copy the table before formatting, so that a call that adds a key does not wait long for the lock.
         let table = self.limit_stats.read().unwrap_or_else(PoisonError::into_inner);
         let limits = table.by_key.clone();
         drop(table);
@@ -256,7 +258,7 @@ impl EnvoyStats {
         counters
     }
 
-    /// Returns the number of calls for each whole number of milliseconds, and their total time.
+    /// Returns a histogram of response times with one bucket per millisecond, and the sum of all response times.
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
         let counts = self.response_histogram.iter().map(|count| count.load(Relaxed));
         let counts = counts.collect();

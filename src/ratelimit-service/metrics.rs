@@ -87,7 +87,7 @@ pub struct RatelimitMetrics {
     problems: Arc<Problems>,
 }
 
-/// Counts the checks that have a problem.
+/// Counts the `/v1/check` requests that are affected by one problem.
 #[derive(Debug, Default)]
 struct ProblemCounter {
     total: AtomicU64,
@@ -132,7 +132,7 @@ pub struct RatelimitSnapshot {
 }
 
 impl RatelimitMetrics {
-    /// The metrics that are not in [`RatelimitSnapshot`]. A new metric is an entry here.
+    /// The metrics that are not in [`RatelimitSnapshot`]. Add new metrics to this list.
     pub const METRICS: &[Metric<Self>] = &[
         histogram(
             "ratelimit_confirmation_wait_seconds",
@@ -180,7 +180,8 @@ impl RatelimitMetrics {
         self.serves_envoy.load(Relaxed).then_some(super::LEASE_WAIT_MAX)
     }
 
-    /// Returns the names of the `rules` with a concurrency limit that admitted a call in the 5 minutes before `now`.
+    /// Returns the names of the `rules` that have a concurrency limit and admitted a call in the 5 minutes before `now`. The
+    /// service does not enforce concurrency limits.
     #[must_use]
     pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
         self.decisions.unenforced_rules(rules, now)
@@ -227,7 +228,7 @@ impl RatelimitMetrics {
             .count_and_raise(&self.problems, || Problem::CheckIncomplete { why: setting() });
     }
 
-    /// Reports a check of `rule` that used a shared counter because it had neither a key nor an address.
+    /// Reports that a check of `rule` had neither a key nor an address, and therefore used a shared counter.
     pub(super) fn checks_without_key(&self, rule: &str) {
         self.checks_without_key
             .count_and_raise(&self.problems, || Problem::CheckWithoutKey {

@@ -1,7 +1,8 @@
-//! A hash of all datagrams and decisions of each test, which shows that a refactoring changed no behavior.
+//! Hashes all datagrams and decisions of each test. Equal hashes before and after a refactoring show that behavior is
+//! unchanged.
 //!
-//! With `WEIR_DIGESTS=FILE`, each test thread appends its name and its hash to the file. The hashes of events are summed, so the
-//! sum of the unnamed worker threads does not depend on their scheduling.
+//! With `WEIR_DIGESTS=FILE`, each test thread appends its name and its hash to the file. A thread's hash is the sum of its
+//! event hashes. The total over all unnamed worker threads therefore does not depend on how they were scheduled.
 
 use std::cell::Cell;
 use std::fs::File;

@@ -86,7 +86,8 @@ impl ExactLimiter {
     }
 }
 
-/// Checks that there is a reference for `limit`, and that `upstream_delay` has an effect if it is set.
+/// Checks that an exact reference limiter exists for `limit`. If `upstream_delay` is set, also checks that it applies to this
+/// kind of limit.
 pub fn check_limit_supported(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
     ensure!(
         limit.is_window() || ExactLimiter::new(limit, Duration::ZERO).is_some(),

@@ -1,12 +1,12 @@
-//! Finds the certificates of a CA file that trust less or more than an operator may expect.
+//! Warns about certificates in a CA file that grant less or more trust than an operator may expect.
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::constraints::{KEY_CERT_SIGN, Purpose, check_issuer, check_leaf};
 use crate::x509_fields::CertFields;
 
-/// Returns a warning for each certificate that is not a valid issuer at `now`, unless it is evidently meant to be pinned or has
-/// been replaced.
+/// Returns a warning for each certificate that is not a valid issuer at `now`. Skips certificates that are evidently meant to
+/// be pinned, and those that have been replaced.
 #[must_use]
 pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Vec<String> {
     let all: Vec<_> = certificates.iter().map(|der| CertFields::parse(der)).collect();
@@ -20,7 +20,7 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
             return Some(format!("certificate {} is malformed and is ignored", index + 1));
         };
         let reason = check_issuer(listed, purpose, now).err()?;
-        // Such a certificate is redundant next to its renewal or its issuer.
+        // Do not warn if the file also contains a renewal of this certificate, or the issuer of this end-entity certificate.
         if issuers.contains(&&listed.subject) || is_end_entity(listed) && issuers.contains(&&listed.issuer) {
             return None;
         }
@@ -38,9 +38,10 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
     all.iter().enumerate().filter_map(describe).collect()
 }
 
-/// Finds a CA that could issue the client identities of another, unrelated trusted certificate. Returns the subjects of both.
+/// Finds a CA that could impersonate the clients of another, unrelated trusted certificate. Returns the subjects of both
+/// certificates.
 ///
-/// Name constraints do not prevent this, because a client's name can be any subject, and constraints on subjects are not
+/// Name constraints do not prevent the impersonation: a client's name can be any subject, and constraints on subjects are not
 /// supported.
 #[must_use]
 pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) -> Option<[String; 2]> {
@@ -52,7 +53,7 @@ pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) ->
     let is_pinned =
         |listed: &CertFields| listed.is_self_issued() && check_leaf(listed, Purpose::Client, now).is_ok();
     let issuers: Vec<_> = all.iter().filter(|(_, listed)| is_issuer(listed)).collect();
-    // An intermediate CA adds no name to those of its listed issuer.
+    // Skip an intermediate CA whose issuer is also listed, because that issuer can already sign the same names.
     let independent = all.iter().filter(|(_, listed)| {
         let is_subordinate =
             || !listed.is_self_issued() && issuers.iter().any(|(_, ca)| ca.subject == listed.issuer);

@@ -1,6 +1,7 @@
 //! Reads the server name from a ClientHello of any TLS version (RFC 8446 §4.1.2, RFC 6066 §3).
 //!
-//! rustls reads only hellos that it could answer. Passthrough must also route the others, so nothing else is validated.
+//! rustls parses only the hellos that it could answer. TLS passthrough must also route hellos that rustls does not support, so
+//! this parser validates only what it needs to find the name.
 
 const HANDSHAKE_RECORD: u8 = 22;
 const CLIENT_HELLO: u8 = 1;

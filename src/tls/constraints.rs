@@ -1,5 +1,5 @@
-//! The constraints that `openssl verify -purpose` applies to a chain. rustls applies only some, and none of a trust anchor
-//! except its name constraints.
+//! The constraints that `openssl verify -purpose` applies to a certificate chain. rustls checks only some of them. On a trust
+//! anchor, rustls checks only the name constraints.
 
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, Error};
@@ -49,7 +49,7 @@ pub(crate) fn check_chain(
 ) -> Result<(), Error> {
     check_leaf(leaf, purpose, now)?;
     for (index, issuer) in issuers.iter().enumerate() {
-        // Self-issued certificates only replace the key of a CA (RFC 5280 §6.1).
+        // Self-issued certificates do not count toward the path length, because they only replace a CA's key (RFC 5280 §6.1).
         let lower = issuers.iter().take(index);
         let below: Vec<_> = lower.filter(|ca| !ca.is_self_issued()).collect();
         let path_length_max = issuer.extensions.path_length_max;
@@ -191,7 +191,8 @@ fn permits_emails(subtrees: &[NameConstraint], certificate: &CertFields) -> bool
     addresses.is_some_and(|addresses| addresses.iter().all(permits))
 }
 
-/// Whether a name is in no excluded subtree of its form, and in a permitted one if there are any.
+/// Returns whether a name satisfies the name constraints of type `form`. The name must be outside all excluded subtrees. If
+/// there are permitted subtrees, it must also be inside one of them.
 fn permits_name(subtrees: &[NameConstraint], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
     let of_form = subtrees.iter().filter(|subtree| subtree.name_tag == form);
     let (permitted, excluded): (Vec<&NameConstraint>, Vec<_>) = of_form.partition(|it| it.is_permitted);

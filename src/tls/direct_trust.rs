@@ -52,7 +52,8 @@ pub(crate) fn verify_after_webpki_rejection(
     match role {
         PeerRole::Client => Ok(()),
         PeerRole::Server(name) if has_names => verify_server_name(&ParsedCertificate::try_from(der)?, name),
-        // A CA may sign any common name for a client, so only a certificate that the operator chose is matched by it.
+        // Match the server name against the common name only for a pinned certificate, because a CA may sign a client
+        // certificate with any common name.
         PeerRole::Server(name) if is_pinned => check_common_name(&parsed, name),
         PeerRole::Server(_) => Err(missing_san_error()),
     }
@@ -71,8 +72,8 @@ fn missing_san_error() -> Error {
     certificate_error(text.to_owned())
 }
 
-/// Whether `anchor` has signed `leaf`, whose encoding is `der`. Name constraints on alternative names are not evaluated here, so
-/// they fail closed.
+/// Returns whether `anchor` has signed `leaf`. `der` is the encoding of `leaf`. Returns false if `anchor` has name constraints
+/// on alternative names, because this function does not evaluate them.
 fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
     let Some(Ok(signer)) = anchor.der.as_ref().map(public_key::parse_certificate) else {
         return false;

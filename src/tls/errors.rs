@@ -12,7 +12,8 @@ pub(crate) fn certificate_error(text: String) -> Error {
     CertificateError::Other(rustls::OtherError(error.into())).into()
 }
 
-/// Converts a webpki error, preserving those that have their own alert or explanation. The conversion in rustls is private.
+/// Converts a webpki error to a rustls error. Errors that have a specific TLS alert or explanation keep it. rustls has such a
+/// conversion, but it is private.
 pub(crate) fn from_webpki(error: webpki::Error) -> Error {
     use webpki::Error as Webpki;
     Error::InvalidCertificate(match error {
@@ -40,7 +41,7 @@ pub fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(CertificateError::Other(other)) => other.to_string(),
         Error::InconsistentKeys(_) => "the key belongs to another certificate".to_owned(),
-        // The server does not say more, and sends no certificate.
+        // The alert gives no reason and the server sends no certificate, so list the likely causes.
         Error::AlertReceived(AlertDescription::HandshakeFailure) => format!(
             "{error}; the server may need a client certificate, lack an ECDHE cipher suite with AES-GCM or ChaCha20, or have an \
              unsupported key such as ECDSA P-521"

@@ -34,7 +34,7 @@ pub(crate) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyIn
     Ok(der.map_err(|_| CertificateError::BadEncoding)?.into())
 }
 
-/// Names the key type of a certificate if Weir cannot verify its signatures, as in "ECDSA P-521".
+/// Returns the name of the certificate's key type, such as "ECDSA P-521", if Weir cannot verify signatures made with that type.
 #[must_use]
 pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
     unsupported_key_type(&parse_certificate(certificate).ok()?, RSA_VERIFIED_BITS_MAX)

@@ -42,7 +42,8 @@ pub(crate) struct Anchors {
 #[derive(Debug)]
 pub(crate) struct Anchor {
     pub(crate) fields: CertFields,
-    /// The encoded certificate. `None` for a system CA: no peer may present one, and each upstream would store its own copy.
+    /// The encoded certificate, or `None` for a system CA. A peer may not present a system CA as its certificate, and storing
+    /// the encoding would cost one copy per upstream.
     pub(crate) der: Option<CertificateDer<'static>>,
 }
 
@@ -142,7 +143,7 @@ impl Anchors {
         purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), Error> {
-        // By address, because a renewed CA has the same name and key, and other constraints.
+        // Find the anchor by pointer, because a renewed CA can have the same name and key but different constraints.
         let mut anchors = self.store.roots.iter().zip(&self.anchors);
         let found = anchors.find(|(root, _)| std::ptr::eq(*root, path.anchor()));
         let (_, anchor) = found.ok_or(CertificateError::UnknownIssuer)?;

@@ -39,7 +39,7 @@ impl ServerVerifier {
         Ok(Self(Some(Anchors::new(certificates, AnchorSource::System)?)))
     }
 
-    /// Accepts any certificate. The server must still have its private key.
+    /// Creates a verifier that accepts any certificate. The server must still prove that it has the certificate's private key.
     #[must_use]
     pub fn insecure() -> Self {
         Self(None)

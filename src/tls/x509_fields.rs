@@ -61,7 +61,7 @@ pub(crate) struct Extensions {
     /// The type tag of each subject alternative name.
     pub(crate) san_types: Option<Vec<u32>>,
     pub(crate) name_constraints: Option<Vec<NameConstraint>>,
-    /// Whether there is an unknown critical extension, or that of a proxy certificate (RFC 3820).
+    /// Whether the certificate has an unknown critical extension, or the proxy certificate extension (RFC 3820).
     pub(crate) has_unsupported_extension: bool,
 }
 
@@ -110,7 +110,8 @@ impl CertFields {
         Name::from_der(&self.subject).map_or_else(|_| "unreadable name".to_owned(), |name| name.to_string())
     }
 
-    /// Returns the subject's attributes of type `id`. Dropping zero bytes converts ASCII text from UTF-16.
+    /// Returns the values of the subject's attributes of type `id`. Zero bytes are removed, which converts UTF-16 encoded ASCII
+    /// text to plain ASCII.
     pub(crate) fn subject_attributes(&self, id: Oid) -> Option<Vec<Vec<u8>>> {
         let mut values = Vec::new();
         for set in elements(AnyRef::from_der(&self.subject).ok()?)? {

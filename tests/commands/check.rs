@@ -1,4 +1,4 @@
-//! `weir check` as an operator meets it: a process with a file, an environment and flags.
+//! Tests `weir check` as a process, with a configuration file, environment variables and flags.
 
 use std::process::{Command, Output};
 
@@ -92,7 +92,7 @@ fn an_invalid_setting_exits_with_1_and_every_error() {
     assert_eq!(starts, expected, "{text}");
 }
 
-/// Certificates made on the spot, beside a file that names them.
+/// A temporary directory with generated certificates and a configuration file that refers to them.
 struct Files(tempfile::TempDir);
 
 impl Files {
@@ -100,7 +100,7 @@ impl Files {
         Self(tempfile::tempdir().expect("the temporary directory is writable"))
     }
 
-    /// Puts a certificate that ends in the year `ends` into `NAME.pem`, its key into `NAME.key`.
+    /// Writes a certificate that expires in the year `ends` to `NAME.pem`, and its key to `NAME.key`.
     fn place(&self, name: &str, ends: i32) {
         let key = rcgen::KeyPair::generate().expect("there is entropy");
         let mut params = rcgen::CertificateParams::new(["a.test".to_owned()]).expect("a valid name");
@@ -115,11 +115,11 @@ impl Files {
         std::fs::write(self.0.path().join(name), text).expect("it is writable");
     }
 
-    /// What `weir check` says of the configuration `text`, in the folder of the files.
+    /// Runs `weir check` on the configuration `text` in this directory, and returns its output.
     fn check(&self, text: &str, flags: &[&str]) -> Output {
         self.write("weir.yaml", text);
         Command::new(env!("CARGO_BIN_EXE_weir"))
-            // Ports that nobody else can have.
+            // Port 0 cannot conflict with another process.
             .args(["check", "--config", "weir.yaml", "--admin", "127.0.0.1:0"])
             .args(flags)
             .current_dir(self.0.path())
@@ -256,7 +256,7 @@ fn a_misspelt_variable_is_an_error_and_any_other_unknown_one_a_warning() {
     let output = check(
         "minimal.yaml",
         &[("WEIR_HOME", "/opt"), ("WEIR_PORT", "tcp://10.0.0.1:80")],
-        // Of addresses and files there may be more to say.
+        // Skip the checks of addresses and files, which could add further warnings.
         &["--skip-files"],
     );
     assert_eq!(output.status.code(), Some(0));

@@ -17,13 +17,13 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Only reached if the node hangs.
+/// The timeout for each wait. It expires only if the node hangs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Every secret in these tests contains this.
+/// A substring of every secret in these tests.
 const SECRET: &str = "hush";
 
-/// The key of the consumer is `alice-paid-key`. Nothing listens on port 1.
+/// The node's configuration. The consumer's API key is `alice-paid-key`. Nothing listens on port 1.
 const CONFIG: &str = "
 node_id: a
 listen: 127.0.0.1:0
@@ -96,7 +96,8 @@ impl Node {
         Self::start("{filter: debug, json: true}")
     }
 
-    /// Returns the log with all earlier events. They are written asynchronously, so it waits for a later one.
+    /// Returns the log, including all events so far. Events are written asynchronously, so this triggers a marker event and
+    /// waits until the marker appears.
     fn log(&self) -> String {
         let markers = || self.written().matches("received SIGUSR1").count();
         let (before, start) = (markers(), Instant::now());

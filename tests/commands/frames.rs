@@ -1,6 +1,6 @@
-//! Compatibility of the wire: frames that were captured from each released version, and what they said.
+//! Tests wire compatibility, using frames captured from each released version and their expected contents.
 //!
-//! `cargo run --example capture-frames` adds captures of a new version; those of an old one never change.
+//! `cargo run --example capture-frames` adds captures for a new version. The captures of older versions never change.
 
 mod describe;
 

@@ -1,4 +1,4 @@
-//! What `weir` prints of itself: the schema, completions and manual pages, each used as an operator does.
+//! Tests the schema, shell completions and manual pages that `weir` generates, by using each as an operator would.
 
 use std::fs;
 use std::process::{Command, Output};

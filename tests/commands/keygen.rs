@@ -1,4 +1,4 @@
-//! `weir keygen` as an operator meets it.
+//! Tests `weir keygen` as a process.
 
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
@@ -13,7 +13,7 @@ fn keygen(args: &[&str], input: &str) -> Output {
         .spawn()
         .expect("the binary was built with this test");
     let mut stdin = child.stdin.take().expect("it is piped");
-    // It may have refused its arguments, and read nothing.
+    // Ignore write errors: the process may have rejected its arguments and exited without reading.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
     child.wait_with_output().expect("it ends")
@@ -39,7 +39,7 @@ fn a_key_comes_with_the_hash_that_its_own_line_has() {
         );
         assert_ne!(lines(&keygen(args, ""))[0], *key);
     }
-    // As sha256sum has it of `alice:secret`.
+    // The output of `sha256sum` for `alice:secret`.
     let hash = "sha256:3d11dc479c08e3b368773103d64766c2e420ce39727932fcf2d8f4d9d599be59";
     assert_eq!(
         lines(&keygen(&["api-key", "--user", "alice", "--stdin"], "secret")),

@@ -1,5 +1,5 @@
-//! The example of `docs/operations.md`, run as a process: it says that it is ready, reloads, stops in order, and goes by
-//! what its surroundings are.
+//! Runs the example of `docs/operations.md` as a process. Tests readiness, reloads, graceful shutdown, and the effect of the
+//! environment.
 
 #![expect(
     clippy::disallowed_methods,
@@ -30,17 +30,17 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 const EXAMPLE: &str = include_str!("../../docs/examples/operations.yaml");
-/// A node that hangs fails the test instead; far above what any step takes.
+/// The timeout that fails a test if a node hangs. It is far longer than any step takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A server that answers every request with `ok`, over what `secure` makes of a connection.
+/// Starts a server that answers every request with `ok`. `secure` wraps each accepted connection, for example in TLS.
 fn upstream<S: Read + Write>(secure: impl Fn(TcpStream) -> S + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for mut stream in listener.incoming().flatten().map(secure) {
             let mut head = [0; 4096];
-            // A head of a few lines comes in one read over loopback, or the rest of it does not matter.
+            // One read is enough: a short request head arrives at once over loopback, and any remainder is not needed.
             let _ = stream.read(&mut head);
             let answer = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok";
             let _ = stream.write_all(answer);
@@ -55,7 +55,7 @@ fn authority() -> CertifiedIssuer<'static, KeyPair> {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// Such a server whose certificate is by `issuer`.
+/// Starts a TLS server that answers every request with `ok`. Its certificate is signed by `issuer`.
 fn secure_upstream(issuer: &CertifiedIssuer<'_, KeyPair>) -> SocketAddr {
     let key = KeyPair::generate().unwrap();
     let params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
@@ -70,7 +70,7 @@ fn secure_upstream(issuer: &CertifiedIssuer<'_, KeyPair>) -> SocketAddr {
     upstream(move |stream| StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), stream))
 }
 
-/// The example as a running process.
+/// A running `weir` process, by default with the example configuration.
 struct Node {
     process: Child,
     file: NamedTempFile,
@@ -85,7 +85,7 @@ impl Node {
         Self::before(&format!("http://{}", upstream(|stream| stream)), &[])
     }
 
-    /// With `target` as its upstream, and nothing but `variables` in its environment.
+    /// Starts the example with `target` as its upstream. The process gets only the environment variables in `variables`.
     fn before(target: &str, variables: &[(&str, &Path)]) -> Self {
         let yaml = EXAMPLE
             .replace("127.0.0.1:8000", "127.0.0.1:0")
@@ -94,7 +94,7 @@ impl Node {
         Self::with(yaml, variables)
     }
 
-    /// With the configuration `yaml`.
+    /// Starts a node with the configuration `yaml`.
     fn with(yaml: String, variables: &[(&str, &Path)]) -> Self {
         let file = NamedTempFile::new().unwrap();
         fs::write(&file, &yaml).unwrap();
@@ -120,7 +120,7 @@ impl Node {
         let (lines, log) = channel();
         let stderr = BufReader::new(process.stderr.take().unwrap());
         thread::spawn(move || {
-            // Who reads no more closes it.
+            // Stop reading and close the pipe once the receiver of the lines is dropped.
             let mut read = stderr.lines().map_while(Result::ok);
             while read.next().is_some_and(|line| lines.send(line).is_ok()) {}
         });
@@ -148,7 +148,7 @@ impl Node {
         response
     }
 
-    /// Waits as a load balancer does until requests may come.
+    /// Waits until the node reports that it is ready, as a load balancer would.
     fn becomes_ready(&self) {
         let deadline = Instant::now() + PATIENCE;
         while !Self::get(self.admin, "/readyz").starts_with("HTTP/1.1 200 ") {
@@ -168,7 +168,7 @@ impl Node {
         );
     }
 
-    /// Writes `yaml` in place of the file, and has the node read it.
+    /// Replaces the configuration file with `yaml`, and makes the node reload it.
     fn reload(&self, yaml: &str) {
         fs::write(&self.file, yaml).unwrap();
         self.signal("HUP");
@@ -270,7 +270,7 @@ fn log_level_trace_logs_json_at_debug_level() {
     assert!(levels.iter().all(|level| level != "TRACE"), "{levels:?}");
 }
 
-/// The example has no `ca_file`: the system's authorities count, which are those that `SSL_CERT_FILE` names.
+/// The example has no `ca_file`, so the node trusts the system's CAs, which it reads from the file in `SSL_CERT_FILE`.
 #[test]
 fn a_secure_upstream_has_to_prove_itself_to_whom_the_system_trusts() {
     let (known, stranger) = (authority(), authority());

@@ -1,4 +1,4 @@
-//! `weir sim` as an operator meets it.
+//! Tests `weir sim` as a process.
 
 use std::process::{Command, Output};
 
@@ -138,7 +138,8 @@ fn a_seed_repeats_a_run_and_another_seed_does_not() {
 
 #[test]
 fn zipf_gives_its_first_client_more_than_even_does() {
-    // Evenly, each of fifty asks twenty times of a hundred; by Zipf, the first asks more than two hundred times.
+    // With `even`, each of the 50 clients sends 20 requests against a limit of 100. With `zipf`, the first client sends more
+    // than 200.
     let [even, zipf] =
         ["even", "zipf"].map(|pattern| report(&format!("{SMALL} --clients 50 --pattern {pattern}")));
     assert_eq!(even["admitted"], even["offered"], "{even}");

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-/// Far below the gigabytes that the inputs expand to.
+/// The memory limit for each command, in KiB. It is far below the gigabytes that the test inputs would expand to.
 const MEMORY_KIB: usize = 1 << 20;
 
 const DEADLINE: Duration = Duration::from_secs(60);

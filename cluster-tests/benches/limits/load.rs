@@ -18,7 +18,7 @@ pub(crate) const BUCKET_BURST_SIZE: f64 = 50.0;
 
 const OVERLOAD_FACTOR: f64 = 3.0;
 const BURST_REQUESTS: usize = 200;
-/// Long enough to drain the queue and refill the bucket.
+/// The time between bursts, long enough to drain the queue and refill the bucket.
 const BURST_INTERVAL_SECONDS: f64 = 1.5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(crate) enum LoadPattern {
     Bursts,
     /// Poisson arrivals at random nodes.
     Overload,
-    /// The same, with 90% at the node that started last.
+    /// Poisson arrivals, of which 90% go to the node that started last.
     SkewedAcrossNodes,
 }
 

@@ -19,7 +19,7 @@ use load::{BUCKET_BURST_SIZE, LIMIT_REQUESTS_PER_SECOND, LoadPattern};
 use slots::CONCURRENCY_LIMIT;
 
 const BENCHMARK_NAMES: [&str; 6] = ["bucket", "queue", "concurrency", "ban", "crash", "leak"];
-/// The nodes of each cluster, and the one-way latency of its links in milliseconds.
+/// The node count and the one-way link latency in milliseconds of each benchmarked cluster.
 const CLUSTER_SIZES_AND_LATENCIES: [(usize, u64); 4] = [(3, 0), (3, 20), (10, 0), (10, 20)];
 /// The clusters that run the leak test, which takes as long as all other parts.
 const LEAK_TEST_CLUSTERS: [(usize, u64); 2] = [(3, 20), (10, 0)];
@@ -29,7 +29,7 @@ const QUEUE_WAIT_SECONDS: f64 = 1.0;
 const RATE_TEST_SECONDS: f64 = 6.0;
 const CONCURRENCY_TEST_SECONDS: f64 = 3.0;
 
-/// After the start, for the nodes to measure their round-trip times.
+/// The wait after startup, during which the nodes measure their round-trip times.
 const STARTUP_WAIT: Duration = Duration::from_millis(1_500);
 
 /// The name of each measurement, and its result.
@@ -37,7 +37,7 @@ type ResultColumn = Vec<(String, String)>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    // cargo adds flags of its own.
+    // Ignore the flags that Cargo adds.
     let named: Vec<_> = std::env::args()
         .skip(1)
         .filter(|name| !name.starts_with('-'))
@@ -161,7 +161,8 @@ async fn measure_admission_rates(
         (row, sent.iter().map(|(_, latency)| *latency).max())
     });
     let (mut column, latencies): (ResultColumn, Vec<_>) = join_all(cells).await.into_iter().unzip();
-    // Nodes that fall behind the load see it spread over more time, which raises the ratios.
+    // Report the slowest response. Overloaded nodes process the requests over a longer time, which raises the admission
+    // ratios.
     let slowest = latencies.into_iter().flatten().max().unwrap_or_default();
     column.push((
         format!("Slowest response: {route}"),

@@ -23,7 +23,7 @@ pub(crate) const CONCURRENCY_LIMIT: usize = 20;
 const LEAK_TEST_REQUEST_COUNT: usize = 100_000;
 const NODE_KILL_COUNT: usize = 6;
 const CLIENT_COUNT: u64 = 400;
-/// The keys of the leak test, without and with a queue.
+/// The route and client identity pairs of the leak test. The route `slots` has no queue, and `waiting` has one.
 const ROUTES_AND_IDENTITIES: [(&str, &str); 4] = [
     ("slots", "leak-0"),
     ("slots", "leak-1"),
@@ -36,14 +36,15 @@ const WEBSOCKET_UPGRADE_PROBABILITY: f64 = 0.02;
 const SLOT_LEAK_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The requests of all clients.
+/// The numbers of sent and answered requests, over all clients.
 #[derive(Default)]
 struct RequestProgress {
     sent_count: AtomicUsize,
     answered_count: AtomicUsize,
 }
 
-/// Kills a node that holds all slots of a key, and measures until the others have taken them. The oldest node is the arbiter.
+/// Kills a node that holds all concurrency slots of a key, and measures the time until the other nodes have acquired them. Runs
+/// once for the newest node and once for the oldest, which is the arbiter.
 pub(crate) async fn measure_crash_recovery(cluster: &mut Cluster) -> ResultColumn {
     let mut column = Vec::new();
     for (name, victim) in [("newest", cluster.nodes.len() - 1), ("oldest", 0)] {

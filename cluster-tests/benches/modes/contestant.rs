@@ -1,4 +1,5 @@
-//! What is compared: nodes that keep a limit in some way, and as many without a limit.
+//! The rate limiters under comparison. Each has a set of nodes that enforce a limit, and an equal number of nodes without a
+//! limit as a baseline.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use cluster_tests::{Cluster, Upstream};
 use crate::peer::ReferenceProxies;
 use crate::redis_server::RedisServer;
 
-/// All there are.
+/// The names of all benchmarked modes.
 pub(crate) const MODES: [&str; 4] = ["local", "gossip", "bounded", "redis"];
 
 pub(crate) enum BenchmarkedLimiter {
@@ -32,7 +33,7 @@ pub(crate) struct RedisDeployment {
 }
 
 impl BenchmarkedLimiter {
-    /// Starts all its processes, and waits until they can keep the limit.
+    /// Starts all processes of the limiter, and waits until they can enforce the limit.
     pub(crate) async fn start(
         mode: &str,
         nodes: usize,
@@ -82,7 +83,7 @@ impl BenchmarkedLimiter {
         })))
     }
 
-    /// The nodes that keep the limit.
+    /// Returns the addresses of the nodes that enforce the limit.
     pub(crate) fn rate_limited_addresses(&self) -> Vec<SocketAddr> {
         match self {
             Self::Weir(weir) => weir.rate_limited_cluster.proxy_addresses(),
@@ -90,7 +91,7 @@ impl BenchmarkedLimiter {
         }
     }
 
-    /// The same nodes without a limit.
+    /// Returns the addresses of the baseline nodes, which have no limit.
     pub(crate) fn unlimited_addresses(&self) -> Vec<SocketAddr> {
         match self {
             Self::Weir(weir) => weir.unlimited_cluster.proxy_addresses(),
@@ -106,7 +107,7 @@ impl BenchmarkedLimiter {
         }
     }
 
-    /// Returns the CPU time of the nodes without a limit, and of those with one together with their Redis.
+    /// Returns two CPU times: that of the nodes without a limit, and that of the rate-limited nodes including any Redis server.
     pub(crate) fn unlimited_and_limited_cpu_time(&self) -> (Duration, Duration) {
         match self {
             Self::Weir(weir) => (
@@ -120,8 +121,8 @@ impl BenchmarkedLimiter {
         }
     }
 
-    /// How many messages the nodes have sent and, where a server counts for them, received because of the limit:
-    /// every datagram of gossip, membership included; a call of Redis and its answer.
+    /// Returns the number of messages exchanged to enforce the limit. For Weir, this is every gossip datagram sent, including
+    /// membership traffic. For Redis, each call counts as two messages: the request and the response.
     pub(crate) async fn coordination_message_count(&self) -> anyhow::Result<f64> {
         match self {
             Self::Weir(weir) => Ok(weir

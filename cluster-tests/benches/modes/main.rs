@@ -1,9 +1,9 @@
-//! One limit over several nodes, kept in each sync mode and by a Redis counter per request:
-//! `scripts/bench-modes` builds what it needs and runs it.
+//! Compares Weir's sync modes with a per-request Redis counter, each enforcing one limit over several nodes.
+//! `scripts/bench-modes` builds the required binaries and runs this benchmark.
 //!
-//! Every contestant answers the same client, in front of the same kind of upstream, on one worker thread a node.
-//! Rounds alternate between them, and a figure is the median over the rounds. It ends with a Markdown table and one
-//! line of JSON.
+//! Every limiter serves the same client and the same kind of upstream, with one worker thread per node. Rounds alternate
+//! between the limiters, and each result is the median over the rounds. The output ends with a Markdown table and one line of
+//! JSON.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures with real clocks")]
 
@@ -20,12 +20,12 @@ use anyhow::{Context as _, bail, ensure};
 use contestant::BenchmarkedLimiter;
 use report::{ModeResults, Report};
 
-/// What every node counts in.
+/// The length of the rate limit window on every node.
 const WINDOW: Duration = Duration::from_secs(10);
 
 const USAGE: &str = "usage: scripts/bench-modes [--nodes 3,10,20] [--rounds N] [--limit L] [--modes local,gossip,bounded,redis]";
 
-/// What the command line asks for.
+/// The benchmark settings from the command line.
 struct BenchmarkPlan {
     cluster_sizes: Vec<usize>,
     round_count: usize,
@@ -35,7 +35,7 @@ struct BenchmarkPlan {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    // Cargo adds `--bench` to what it was given.
+    // Cargo adds `--bench` to the arguments.
     let args = std::env::args().skip(1).filter(|arg| arg != "--bench");
     let args: Vec<String> = args.collect();
     let plan = BenchmarkPlan::parse(&args)?;

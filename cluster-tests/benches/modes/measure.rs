@@ -1,4 +1,4 @@
-//! What is measured of a contestant in each round.
+//! The measurements that are taken of each rate limiter in each round.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,46 +10,47 @@ use hyper::StatusCode;
 
 use crate::contestant::BenchmarkedLimiter;
 
-/// How many times the limit is offered in a window.
+/// The number of requests sent in one window, as a multiple of the limit.
 const OFFERED_LIMIT_MULTIPLE: u64 = 10;
 
-/// The steady load ends so long before its window does.
+/// The time between the end of the steady load and the end of its window.
 const WINDOW_END_MARGIN: Duration = Duration::from_millis(1_000);
 
-/// Connections of the steady load, each of which is idle nearly always.
+/// The number of connections for the steady load. Each is idle most of the time.
 const STEADY_LOAD_CLIENT_COUNT: usize = 60;
 
-/// Connections of the burst: as many requests as arrive at the same instant.
+/// The number of connections for the burst, which is also the number of simultaneous requests.
 const BURST_CLIENTS: usize = 240;
 
-/// How long nobody asks anything, to see what is sent all the same.
+/// The length of the period without requests in which background messages are counted.
 const IDLE_MEASUREMENT_DURATION: Duration = Duration::from_secs(5);
 
-/// Requests before those that are measured: at least two over each new connection.
+/// The number of unmeasured requests at the start, enough for at least two on each new connection.
 const WARM_UP_REQUESTS: usize = 40;
 
-/// The CPU time is measured over this many requests of clients that each use this percentage of their limit.
+/// The number of requests over which CPU time is measured. Each client uses `CPU_TEST_LIMIT_USAGE_PERCENT` percent of its
+/// limit.
 const CPU_TEST_REQUEST_COUNT: u64 = 30_000;
 const CPU_TEST_LIMIT_USAGE_PERCENT: u64 = 3;
 
-/// One contestant in one round.
+/// The results of one rate limiter in one round.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RoundMeasurements {
-    /// Admitted by the limit, offered steadily.
+    /// The number of requests admitted under steady load, divided by the limit.
     pub(crate) steady_admitted_to_limit_ratio: f64,
-    /// Admitted by the limit, offered all at once.
+    /// The number of requests admitted in a burst, divided by the limit.
     pub(crate) burst_admitted_to_limit_ratio: f64,
-    /// Milliseconds that the limit adds to the median answer; below zero where noise is more.
+    /// The median latency that rate limiting adds, in milliseconds. Measurement noise can make it negative.
     pub(crate) added_latency_p50_ms: f64,
     /// Milliseconds that the limit adds to the 99th percentile.
     pub(crate) added_latency_p99_ms: f64,
-    /// Messages for each request, in the window of the steady load.
+    /// The number of coordination messages per request under steady load.
     pub(crate) messages_per_request: f64,
     /// Microseconds of CPU time that the limit adds to a request, over all processes.
     pub(crate) added_cpu_micros_per_request: f64,
 }
 
-/// Measures `contestant` in the windows that come.
+/// Runs one round of all measurements on `contestant`.
 pub(crate) async fn measure_round(
     contestant: &BenchmarkedLimiter,
     number: usize,
@@ -86,8 +87,10 @@ impl fmt::Display for RoundMeasurements {
     }
 }
 
-/// One client that asks the nodes in turn, as often as it may: each node with a limit and without, one right after the
-/// other, so that both see the machine in the same state.
+/// Returns the latency that rate limiting adds at the median and the 99th percentile, in milliseconds.
+///
+/// One client sends requests round robin. Each request to a rate-limited node is paired with one to an unlimited node, so that
+/// both run under the same machine conditions.
 async fn measure_added_latency(
     contestant: &BenchmarkedLimiter,
     number: usize,
@@ -103,7 +106,7 @@ async fn measure_added_latency(
     let mut denied = 0;
     for turn in 0..usize::try_from(limit)? {
         let (free, limited) = nodes[turn % nodes.len()];
-        // Who comes second finds warmer caches, so they take turns.
+        // The second request of a pair benefits from warmer caches, so alternate the order.
         let (mut first, mut second) = ((free, &mut without), (limited, &mut with));
         if turn / nodes.len() % 2 == 1 {
             std::mem::swap(&mut first, &mut second);
@@ -116,7 +119,8 @@ async fn measure_added_latency(
             }
         }
     }
-    // In bounded mode the last rights may come too late; such an answer counts with the time that it waited.
+    // In bounded mode, the last tokens may arrive too late, so allow a few denials. Their latency includes the wait for
+    // tokens.
     ensure!(
         denied * 20 <= with.len(),
         "{denied} of the client's requests were denied"
@@ -129,7 +133,7 @@ async fn measure_added_latency(
 }
 
 async fn measure_added_cpu_micros(contestant: &BenchmarkedLimiter, number: usize, limit: u64) -> f64 {
-    // A prime number of clients spreads the requests of each over the connections.
+    // A prime number of clients spreads each client's requests over all connections.
     let is_prime = |clients: &u64| (2..=clients.isqrt()).all(|divisor| !clients.is_multiple_of(divisor));
     let most = CPU_TEST_REQUEST_COUNT * 100 / CPU_TEST_LIMIT_USAGE_PERCENT / limit;
     let clients = (2..=most).rev().find(is_prime).unwrap_or(1);
@@ -142,7 +146,7 @@ async fn measure_added_cpu_micros(contestant: &BenchmarkedLimiter, number: usize
                 |request| format!("cpu-{number}-{}", request as u64 % clients),
             )
             .await;
-        // Replication finishes.
+        // Wait for replication to finish.
         tokio::time::sleep(Duration::from_millis(300)).await;
         (cpu_time() - before).as_secs_f64() * 1e6 / count_to_f64(CPU_TEST_REQUEST_COUNT)
     };
@@ -170,14 +174,14 @@ async fn time_one_request(client: &mut Client, node: SocketAddr) -> anyhow::Resu
     Ok((answer.status, took))
 }
 
-/// Messages a second that `contestant` sends while nobody asks it anything.
+/// Returns the number of messages per second that `contestant` sends while it receives no requests.
 pub(crate) async fn idle_messages_per_second(contestant: &BenchmarkedLimiter) -> anyhow::Result<f64> {
     let (before, started) = (contestant.coordination_message_count().await?, Instant::now());
     tokio::time::sleep(IDLE_MEASUREMENT_DURATION).await;
     Ok((contestant.coordination_message_count().await? - before) / started.elapsed().as_secs_f64())
 }
 
-/// The value below which `share` of `sorted` lie.
+/// Returns the percentile of `sorted` that is given by the fraction `share`, such as 0.99.
 fn percentile(sorted: &[Duration], share: f64) -> Duration {
     #[expect(
         clippy::cast_precision_loss,
@@ -189,7 +193,8 @@ fn percentile(sorted: &[Duration], share: f64) -> Duration {
     sorted.get(index).copied().unwrap_or_default()
 }
 
-/// Even over time and nodes.
+/// Sends requests evenly over one window and over all nodes. Returns the ratio of admitted requests to the limit, and the
+/// messages per request.
 async fn measure_steady_load(
     contestant: &BenchmarkedLimiter,
     number: usize,
@@ -216,7 +221,7 @@ async fn measure_steady_load(
     ))
 }
 
-/// Everything at the instant in which a window starts.
+/// Sends a burst at the start of a window, and returns the ratio of admitted requests to the limit.
 async fn measure_burst_admissions(
     contestant: &BenchmarkedLimiter,
     number: usize,
@@ -236,7 +241,8 @@ async fn measure_burst_admissions(
     ))
 }
 
-/// How many were admitted, where client and upstream agree, all counted in one window.
+/// Returns the number of admitted requests. Fails unless the client's count equals the upstream's and all requests were counted
+/// in `window`.
 fn verified_admitted_count(
     contestant: &BenchmarkedLimiter,
     identity: &str,

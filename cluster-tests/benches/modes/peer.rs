@@ -1,5 +1,5 @@
-//! The Redis contestant: the gateway of `weir compare` that increments a counter in Redis for each request before it
-//! forwards it, as gateways with a central store do. Without a counter it is the same path without a limit.
+//! The Redis-based limiter for comparison, which is the gateway of `weir compare`. Like other gateways with a central store, it
+//! increments a Redis counter before it forwards each request. Without the counter, it is the unlimited baseline.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 
 const LISTENING_LINE_PREFIX: &str = "listening on ";
 
-/// The processes of this contestant. Dropping it kills them.
+/// The running proxy processes of the Redis-based limiter. Dropping this value kills them.
 pub(crate) struct ReferenceProxies {
     addresses: Vec<SocketAddr>,
     processes: Vec<Child>,

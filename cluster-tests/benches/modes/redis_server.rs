@@ -1,4 +1,4 @@
-//! A redis-server of its own on a loopback port.
+//! Runs a dedicated `redis-server` process on a loopback port.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(crate) struct RedisServer {
     process: Child,
     port: u16,
     connection: MultiplexedConnection,
-    /// What it would write, it writes here.
+    /// The temporary directory for any files that the server writes.
     _directory: TempDir,
 }
 
@@ -51,14 +51,14 @@ impl RedisServer {
         self.port
     }
 
-    /// How many calls of the counter's script it has answered, by its own count.
+    /// Returns the number of calls of the counter script, according to the server's statistics.
     pub(crate) async fn script_call_count(&self) -> anyhow::Result<f64> {
         let mut connection = self.connection.clone();
         let stats: String = redis::cmd("INFO")
             .arg("commandstats")
             .query_async(&mut connection)
             .await?;
-        // What a script itself calls is counted too, and crosses no network.
+        // Count only script calls. The statistics also include the commands inside a script, which do not cross the network.
         let scripts = stats
             .lines()
             .filter(|line| line.starts_with("cmdstat_evalsha:") || line.starts_with("cmdstat_eval:"));
@@ -82,7 +82,7 @@ pub(crate) async fn connect(port: u16) -> redis::RedisResult<MultiplexedConnecti
 
 impl Drop for RedisServer {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

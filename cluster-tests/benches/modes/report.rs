@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::measure::RoundMeasurements;
 
-/// All rounds of one contestant.
+/// The results of all rounds of one rate limiter.
 pub(crate) struct ModeResults {
     mode: String,
     node_count: usize,
@@ -13,7 +13,7 @@ pub(crate) struct ModeResults {
     rounds: Vec<RoundMeasurements>,
 }
 
-/// What is printed in the end.
+/// The final report of the benchmark.
 pub(crate) struct Report<'a> {
     hit_limit: u64,
     round_count: usize,

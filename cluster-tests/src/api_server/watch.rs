@@ -21,7 +21,7 @@ pub(super) struct Watch {
     pub(super) namespace: String,
     /// The revision up to which events have been sent to the client.
     pub(super) sent_revision: u64,
-    /// The revision up to which no event remains to be sent.
+    /// The revision up to which the event history has been searched. No unsent event for this watch is at or before it.
     pub(super) scanned_revision: u64,
     pub(super) revisions: watch::Receiver<u64>,
     /// Set after the last line: `Some(None)` ends the response, and `Some(Some(error))` breaks the connection.

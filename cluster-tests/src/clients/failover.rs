@@ -64,8 +64,9 @@ impl FailoverClient {
         self.failover_count
     }
 
-    /// Sends requests until `denying_nodes` nodes have each denied three, pausing while the admitted count has reached
-    /// `allowance`. After each request, waits until every ready node has counted it, and publishes the count to `replicated`.
+    /// Sends requests until `denying_nodes` nodes have each denied three requests. Pauses whenever the admitted count reaches
+    /// `allowance`. After each request, waits until every ready node has counted it, and then publishes the admitted count to
+    /// `replicated`.
     ///
     /// # Panics
     /// No node accepts a request, a response is neither 200 nor 429, or an admitted request got no response.

@@ -7,7 +7,8 @@ use tokio::time::timeout;
 use super::raw_connection::{RawConnection, WEBSOCKET_HEADERS};
 use crate::DEADLINE;
 
-/// The YAML fields of a rule for [`trigger_ban`]. Only a ban denies a request without a cost, so [`is_banned`] cannot cause a ban.
+/// The YAML fields of the rule that [`trigger_ban`] uses. A request without a cost is denied only if the client is already
+/// banned, so the probe in [`is_banned`] cannot cause a ban.
 pub const BAN_RULE: &str =
     "windows: 1000000/year, hits: {request_header: x-cost}, ban: {after: 1/year, for: 24h}";
 
@@ -88,7 +89,7 @@ pub async fn take_exact_slots(
     }
 }
 
-/// Gets `identity` banned under [`BAN_RULE`]. It must have sent a request to `node` before.
+/// Triggers a ban of the client `identity` under [`BAN_RULE`]. The client must already have sent a request to `node`.
 ///
 /// # Errors
 /// The request that exceeds the limit is not denied.

@@ -198,7 +198,7 @@ impl Cluster {
         node
     }
 
-    /// Returns the sum of a metric over all nodes: see [`admin::metric`](crate::admin::metric).
+    /// Returns the sum of a metric over all nodes. See [`admin::fetch_metric`](crate::admin::fetch_metric) for the arguments.
     ///
     /// # Panics
     /// A node does not answer.

@@ -16,7 +16,7 @@ use crate::host::network::Network;
 use crate::prerequisite::Prerequisite;
 use crate::{DEADLINE, wait_until};
 
-/// The search path for tools, independent of the `TOOL_SEARCH_PATH` of the calling shell.
+/// The search path for tools, independent of the `PATH` of the calling shell.
 const TOOL_SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The DNS zone, which Kubernetes calls the cluster domain.

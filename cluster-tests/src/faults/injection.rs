@@ -194,9 +194,10 @@ impl FileDescriptorExhaustion {
     }
 }
 
-/// Returns whether the cluster has measured a clock offset of about `ahead` milliseconds for `node`, on a peer or on `node`
-/// itself. Peers detect a slow clock only after the measurement interval, which outlasts a fault, but the slow node sees their
-/// clocks as ahead immediately.
+/// Returns whether any node has measured that the clock of `node` is about `ahead` milliseconds ahead.
+///
+/// The measurements of `node` itself also count. Peers detect a slow clock only after the measurement interval, which is longer
+/// than a fault. The slow node, however, immediately sees that its peers' clocks are ahead.
 async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     let id = cluster.nodes[node].id();
     for observer in &cluster.nodes {

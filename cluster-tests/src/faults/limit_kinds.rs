@@ -136,7 +136,7 @@ impl RoundClients {
         };
         violations.extend(slots.err().map(|why| format!("slots: {why}")));
         let mut bans = self.ban_task.join_all().await;
-        // The ban of the first round has been through every fault since.
+        // Also check the ban from the first round, which must have survived all faults since then.
         for client in [1, self.round_number].map(|round| round_client_identity("ban", round)) {
             bans.push(eventually(async || probes::check_banned_on_all(&nodes, "ban", &client).await).await);
         }
@@ -152,10 +152,11 @@ fn round_client_identity(route: &str, round: usize) -> String {
     format!("{route}-{round}")
 }
 
-/// Returns the most requests that a bucket may admit in a round of `seconds`.
+/// Returns the maximum number of requests that a token bucket may admit in a round of `seconds`.
 ///
-/// A second burst allows for stalls of the machine. A fault can start a new bucket when it begins and when it ends. While
-/// nodes miss each other's messages, a second arbiter refills its own bucket.
+/// The bound includes one extra bucket of tokens for stalls of the machine. It adds two more per fault, because a fault can
+/// create a new bucket when it begins and when it ends. If nodes can miss each other's messages, two arbiters may each refill a
+/// bucket, so the base amount doubles.
 fn bucket_admissions_max(round: &Round, seconds: f64) -> f64 {
     let splits = |kind| {
         matches!(

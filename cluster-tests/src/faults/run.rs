@@ -334,8 +334,8 @@ fn format_admissions_per_node(admissions: &[Admission]) -> String {
     spans.collect::<Vec<_>>().join(", ")
 }
 
-/// Collects a node's excess ratios forever. Each value comes from the metric, which has no window label, and its window from
-/// `/v1/audit`.
+/// Polls a node's over-admission ratios forever, and stores them in `reported` by window start. The ratio comes from a metric.
+/// That metric has no window label, so the window is looked up in `/v1/audit`.
 async fn poll_audit(admin: SocketAddr, reported: Arc<Mutex<BTreeMap<u64, f64>>>) {
     loop {
         sleep(AUDIT_INTERVAL).await;

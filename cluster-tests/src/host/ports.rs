@@ -51,8 +51,10 @@ fn recent_ports_in_use() -> Ports {
     Arc::clone(ports)
 }
 
-/// Returns the ports of all sockets that the kernel lists. A trial bind could block the node's own bind, because a process that
-/// another thread forks meanwhile inherits the socket until it calls `exec`.
+/// Returns the ports of all sockets that the kernel lists.
+///
+/// Testing a port by binding it would be unreliable. If another thread forks at that moment, the child process holds the socket
+/// until it calls `exec`, and the node's own bind could fail.
 fn ports_in_use() -> HashSet<u16> {
     let mut ports = HashSet::new();
     for protocol in ["tcp", "tcp6", "udp", "udp6"] {

@@ -27,7 +27,7 @@ impl Process {
         })
     }
 
-    /// Returns the CPU time of its running threads.
+    /// Returns the CPU time that the running threads of the process have used.
     #[must_use]
     pub fn cpu_time(self) -> Duration {
         let threads = fs::read_dir(self.proc_path("task"))

@@ -1,6 +1,6 @@
-//! Real nodes under random faults, and tests that the oracle detects a violated guarantee.
+//! Runs real nodes under random faults, and tests that the oracle detects a violated guarantee.
 //!
-//! `scripts/faults` runs this by hand, for as long as one likes.
+//! Use `scripts/faults` to start a run of any length manually.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,26 +17,26 @@ use std::time::{Duration, Instant};
 use cluster_tests::faults::run::NODE_COUNT;
 use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
 
-/// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
+/// The default length of a run, slightly longer than is needed to inject every kind of fault.
 const DEFAULT_RUN_MINUTES: f64 = 2.0;
 
-/// Around the table in README.md, beside this file.
+/// The marker before the results table in the `README.md` of this directory.
 const TABLE_START_MARKER: &str = "<!-- faults -->";
 const TABLE_END_MARKER: &str = "<!-- end -->";
 
-/// A variable that `scripts/faults` sets.
+/// Parses an environment variable that `scripts/faults` sets. Returns `None` if it is not set.
 fn parse_env_var<T: FromStr>(name: &str) -> Option<T> {
     let value = env::var(name).ok()?;
     let parsed = value.parse();
     Some(parsed.unwrap_or_else(|_| panic!("{name}={value} is no such value")))
 }
 
-/// Tells who waits for the test, which would keep it to itself.
+/// Prints `text` to stderr immediately, bypassing the output capture of the test harness.
 fn print_uncaptured(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
-/// Puts the table in the place of the former one.
+/// Replaces the text between the table markers in the file `page` with `table`.
 fn replace_table_in_docs(page: &str, table: &str) {
     let text = std::fs::read_to_string(page).expect("the page can be read");
     let (before, rest) = text

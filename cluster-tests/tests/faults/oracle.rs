@@ -5,8 +5,8 @@ use cluster_tests::faults::history::{Admission, WindowKey};
 use cluster_tests::faults::oracle::{FaultSpan, PROPAGATION_MS, check_window};
 use cluster_tests::faults::rules::TestRule;
 
-/// A window that starts at 0, with so many admissions through each node: the first node's first, and each some
-/// milliseconds after the one before.
+/// Returns whether the oracle accepts a window that starts at time 0, given the faults in `spells`. `through` has the number of
+/// admitted requests for each node. The requests arrive in node order, `pause` milliseconds apart.
 fn is_guarantee_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[FaultSpan]) -> bool {
     let nodes = through.iter().enumerate();
     let nodes = nodes.flat_map(|(node, count)| (0..*count).map(move |_| node));
@@ -26,7 +26,7 @@ fn is_guarantee_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[F
     check_window(&place, &admissions, spells, &[]).is_within_guarantee()
 }
 
-/// Something that was wrong with the second node for the whole window.
+/// Returns a fault of `kind` that affects the second node for the whole window.
 fn whole_window_fault(kind: FaultKind) -> FaultSpan {
     FaultSpan {
         kind,
@@ -81,7 +81,7 @@ fn gossiping_nodes_may_exceed_the_limit_by_what_arrives_while_a_count_is_on_its_
         PROPAGATION_MS,
         &[]
     ));
-    // It takes longer where datagrams do.
+    // When datagrams are delayed, the oracle allows a longer propagation time.
     assert!(is_guarantee_kept(
         TestRule::Gossip,
         &[limit, 1],

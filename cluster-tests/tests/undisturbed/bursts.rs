@@ -27,7 +27,8 @@ async fn set_gossip_round_trip(cluster: &Cluster, round_trip: Duration) {
         latency: round_trip / 2,
         ..Impairment::default()
     });
-    // Clients that each need a lease let the nodes measure the new round-trip time.
+    // Send requests from new clients. Each needs a lease, and the lease requests let the nodes measure the new round-trip
+    // time.
     let mut burst = Burst::connect(&cluster.proxy_addresses(), cluster.nodes.len()).await;
     burst
         .flood(3 * cluster.nodes.len(), |number| format!("warm-up {number}"))
@@ -116,7 +117,7 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
         cluster.add_node();
     }
     cluster.await_formed().await;
-    // The oldest node.
+    // Kill the oldest node.
     cluster.nodes[0].kill();
     assert_bursts_admit(&cluster, &cluster.proxy_addresses()[1..], 90, 20).await;
 }

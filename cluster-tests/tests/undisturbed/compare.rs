@@ -1,4 +1,4 @@
-//! `weir compare`: what an operator decides by.
+//! Tests `weir compare`, whose results help an operator choose a sync mode.
 
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
@@ -48,7 +48,8 @@ fn local_nodes_admit_the_limit_each_and_bounded_ones_admit_it_once() {
     for run in &runs {
         assert_eq!((number(run, "limit"), number(run, "window_s")), (30.0, 3.0));
         assert_eq!(number(run, "offered"), 200.0, "{run}");
-        // The command itself fails unless clients and upstream agree; nothing falls outside of the window.
+        // The command itself fails unless the clients' and the upstream's counts agree. No request may fall outside the
+        // window.
         assert_eq!(number(run, "admitted"), number(run, "upstream_received"));
         let added = &run["latency_ms"];
         assert!(
@@ -158,7 +159,7 @@ async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
         .rate_limit(30, "2s")
         .start()
         .await;
-    // Under `nohup` these tests have the signal ignored, which is for the command to respect.
+    // Restore the default SIGHUP handling. Under `nohup`, the command would inherit an ignored SIGHUP and keep ignoring it.
     let mut compare = Command::new("env")
         .arg("--default-signal=HUP")
         .arg(binary::weir_path())
@@ -184,7 +185,7 @@ async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
     await_sync_mode(&cluster.nodes[1], "gossip").await;
 }
 
-/// Waits until `node` has heard that the cluster counts in `mode`: the comparison switches another one.
+/// Waits until `node` reports the sync mode `mode`. `weir compare` switches the mode through a different node.
 async fn await_sync_mode(node: &Node, mode: &str) {
     wait_until(mode, DEADLINE, async || {
         match &node.fetch_admin_json("/v1/peers").await?["self"]["mode"] {

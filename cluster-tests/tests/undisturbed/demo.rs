@@ -1,4 +1,4 @@
-//! The command that a newcomer runs first.
+//! Tests `weir demo`, the first command that a new user runs.
 
 use std::collections::HashSet;
 use std::fs;
@@ -22,8 +22,8 @@ fn the_demo_admits_three_times_the_limit_in_local_mode_and_once_in_bounded_mode(
             "sent": 4 * limit, "admitted": admitted, "ratio": admitted as f64 / limit as f64,
         })
     };
-    // Nobody slows the clients down, so what gossip lets through depends on how late its news is: to a sequential
-    // client little or nothing, of a burst more.
+    // The clients are not throttled, so over-admission in gossip mode depends on the replication delay. It is near zero for a
+    // sequential client, and higher for a burst.
     let [one_by_one, at_once] = [1, 4].map(|run| report["runs"][run]["admitted"].as_u64().expect("a number"));
     assert!(
         (5..15).contains(&one_by_one) && (100..=300).contains(&at_once),
@@ -48,7 +48,7 @@ fn the_demo_shows_each_response_and_a_table() {
     let output = binary::run_weir(&["demo", "--nodes", "2", "--limit", "3/hour"]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
-    // Three modes, each with 2·3 + 3 requests one after the other.
+    // Each of the three modes gets 2·3 + 3 sequential requests.
     let answers = text.lines().filter(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
         matches!(columns[..], [_number, "a" | "b", "200" | "429", _remaining])
@@ -75,7 +75,7 @@ fn a_limit_that_the_demo_cannot_show_in_time_is_refused_with_the_reason() {
 async fn a_demo_that_is_interrupted_or_killed_leaves_no_process_behind() {
     let _alone = SERIAL_TEST_LOCK.lock().await;
     for signal in [Signal::INT, Signal::TERM, Signal::HUP, Signal::KILL] {
-        // Under `nohup` these tests have it ignored, which is for the demo to respect.
+        // Restore the default SIGHUP handling. Under `nohup`, the demo would inherit an ignored SIGHUP and keep ignoring it.
         let mut demo = Command::new("env")
             .arg("--default-signal=HUP")
             .arg(binary::weir_path())
@@ -125,7 +125,7 @@ fn children_of(parent: u32) -> HashSet<u32> {
         .collect()
 }
 
-/// The parent of a process that runs; `None` for one that is gone, be its end noticed or not.
+/// Returns the parent ID of a running process. Returns `None` if the process has exited, even if it has not been reaped yet.
 #[cfg(target_os = "linux")]
 fn parent_of(pid: u32) -> Option<u32> {
     let status = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;

@@ -1,9 +1,9 @@
-//! What depends on how soon the news of a request reaches the other nodes. One of these runs at a time: two at once would slow
+//! Tests that depend on how quickly counts reach the other nodes. They run one at a time, because concurrent tests would slow
 //! each other's gossip.
 
 use tokio::sync::Mutex;
 
-/// The common prefix of their names, by which `scripts/test` keeps them apart from other tests.
+/// Gives these tests a common name prefix, which `scripts/test` uses to run them separately from other tests.
 #[path = "."]
 mod undisturbed {
     mod bursts;
@@ -12,5 +12,5 @@ mod undisturbed {
     mod sequential;
 }
 
-/// Held by whoever runs.
+/// The lock that each test holds, so that only one runs at a time.
 static SERIAL_TEST_LOCK: Mutex<()> = Mutex::const_new(());

@@ -1,4 +1,5 @@
-//! A client that asks round robin, as fast as it is answered: the case in which a node alone cannot know.
+//! Tests a client that sends requests round robin without pausing. No node can enforce the limit for such a client from its
+//! local count alone.
 
 use cluster_tests::{Client, Cluster};
 
@@ -7,9 +8,9 @@ use crate::SERIAL_TEST_LOCK;
 const NODE_COUNT: usize = 3;
 const RUN_COUNT: usize = 20;
 
-/// The news of a request leaves the node before its upstream is called, but it needs two threads of other
-/// processes to be scheduled before the client's next request arrives. On a busy machine some are late
-/// now and then; without the push, not one run would be exact.
+/// A node sends its new count to its peers before it calls the upstream. The count arrives before the client's next request
+/// only if two threads in other processes are scheduled in time, so some runs are inexact on a busy machine. Without this
+/// immediate push, no run would be exact.
 #[tokio::test]
 async fn gossip_admits_exactly_the_limit_to_a_sequential_client() {
     let _alone = SERIAL_TEST_LOCK.lock().await;
@@ -26,8 +27,8 @@ async fn gossip_admits_exactly_the_limit_to_a_sequential_client() {
     }
 }
 
-/// In each run, a new client asks often enough to exhaust `limit` and to be denied four times by each
-/// node. Sorted.
+/// Returns the sorted admitted counts of all runs. In each run, a new client sends enough requests to exhaust `limit` and be
+/// denied four times by each node.
 async fn admitted_counts_per_run(cluster: &Cluster, limit: u64) -> Vec<u64> {
     let requests = usize::try_from(limit).expect("a small limit") + 4 * NODE_COUNT;
     let mut distribution = Vec::new();

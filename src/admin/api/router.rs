@@ -152,7 +152,7 @@ impl Api {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         request.extensions_mut().insert(caller);
         let response = self.handle(request).await;
-        // Changes for one client log their own line.
+        // Skip previews and changes for a single client. The handlers for single clients log their changes themselves.
         let is_quiet = parse_rule_path(uri.path())
             .is_some_and(|(path, _)| [LIMIT_PREVIEW_PATH, BAN_PATH, CLIENT_OVERRIDE_PATH].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {

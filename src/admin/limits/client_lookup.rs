@@ -336,7 +336,7 @@ async fn limit_views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]
     windows.into_iter().map(|(view, _)| view).chain(others).collect()
 }
 
-/// Returns the view of a window without its counts, and the row that has them.
+/// Returns the view of a window with its counts not yet filled in, and a reference to the row that holds those counts.
 fn window_view(
     limiter: &Limiter,
     rule: &Rule,

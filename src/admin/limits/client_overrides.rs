@@ -44,7 +44,7 @@ impl ClientChange {
     }
 }
 
-/// Applies `change` to a client of `rule` and its tiers, and waits until it is saved and the peers have confirmed it.
+/// Applies `change` to one client under `rule` and its tiers. Waits until the change is saved and the peers have confirmed it.
 pub(crate) async fn apply_client_change(
     node: &dyn Node,
     rule: &str,
@@ -176,7 +176,8 @@ fn read_expiry(
     }
 }
 
-/// Parses and validates the limits in `request`. Returns them after the limits of `retained` that they do not replace.
+/// Parses and validates the limits in `request`, and merges them with the existing limits in `retained`. The result lists the
+/// retained limits that were not replaced, followed by the requested limits.
 fn read_limits(
     limiter: &Limiter,
     (family, counts_money): (&RuleFamily<'_>, bool),
@@ -275,7 +276,8 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
     }
 }
 
-/// Returns up to `max_rows` of the newest per-client limit overrides of the active rules, and their rule indices and keys.
+/// Returns up to `max_rows` of the newest per-client limit overrides under the active rules. Also returns the rule index and
+/// client key of each override.
 pub(crate) fn list_overrides(
     limiter: &Limiter,
     now: UnixMillis,

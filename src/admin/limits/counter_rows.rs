@@ -17,7 +17,7 @@ use crate::views::{LimitView, ReplicaView, rfc3339};
 /// The maximum number of earlier resets of one client whose counters are still attributed to it.
 const CLIENT_RESETS_MAX: u64 = 1_000;
 
-/// Runs one scan of the counter table at a time. A million rows take a good part of a second.
+/// Runs one scan of the counter table at a time, because scanning a million rows takes a large fraction of a second.
 pub(crate) struct CounterTableScanner(Arc<Semaphore>);
 
 impl CounterTableScanner {
@@ -25,8 +25,8 @@ impl CounterTableScanner {
         Self(Arc::new(Semaphore::new(1)))
     }
 
-    /// Runs `scan` on a blocking thread, so that probes are not delayed. An abandoned scan still blocks the next one, so scans
-    /// never pile up.
+    /// Runs `scan` on a blocking thread, so that health probes are not delayed. The next scan waits for this one even if the
+    /// caller is cancelled, so scans never run concurrently.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         node: &Arc<dyn Node>,
@@ -47,7 +47,8 @@ pub(crate) struct RowOwnerIndex<'r> {
     limiter: &'r Limiter,
     pub(crate) families: HashMap<&'r str, RuleFamily<'r>>,
     rules_by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
-    /// For each row of a client that was reset: the client's key, the number of resets before that row, and the total number.
+    /// The counter rows of clients that were reset. Each value holds the client's key, the number of resets before the row was
+    /// created, and the client's total number of resets.
     resets: HashMap<RowKey, (KeyHash, u64, u64)>,
 }
 
@@ -148,7 +149,7 @@ pub(crate) fn net_hits(counters: &Counters, row: &RowView) -> u64 {
     row.total().saturating_sub(counters.refunded(&row.key))
 }
 
-/// Returns the view of `row` by its counts alone, without its rule and client.
+/// Builds a `LimitView` from the counts of `row`, without information about its rule or client.
 pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) -> LimitView {
     let (local, peers) = local_and_peer_hits(row, &counts);
     let replica = |count: RowCount| {
@@ -178,7 +179,8 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
     }
 }
 
-/// Returns the hits that this node and its peers admitted. A bounded row also counts granted and lost tokens.
+/// Returns the hits admitted by this node and the hits admitted by its peers. In bounded mode, they are summed from `counts`,
+/// because the row's totals also include granted and lost tokens.
 pub(crate) fn local_and_peer_hits(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
     if !row.bounded || counts.is_empty() {
         return (row.own, row.peers);

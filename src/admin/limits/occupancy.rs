@@ -1,4 +1,5 @@
-//! Reports the usage of token buckets, concurrency limits, queues and bans as a used amount and a limit, like that of a window.
+//! Reports the usage of token buckets, concurrency limits, queues and bans in the same form as for windows: an amount used and
+//! a limit.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,8 @@ impl Occupancy {
     ) -> Vec<Self> {
         let states = limit_states(limiter, index, key, rule.hits, now).into_iter();
         let from_states = states.filter(|state| !state.is_window()).map(|mut state| {
-            // A node that has no requests of the key has a stale bucket level, and does not know the slots in use.
+            // Include the usage that peers report. If this node has served no requests for the key, its bucket level is stale
+            // and it does not know how many slots are in use.
             let reported = match () {
                 () if state.is_bucket() => load.peer_tokens_used,
                 () if state.is_concurrency() => load.peer_slots_used.saturating_add(load.local_slots_used),
@@ -77,12 +79,12 @@ impl Occupancy {
         self.limit.saturating_sub(self.used)
     }
 
-    /// Returns whether the limit would let a request of `rule` pass, or wait in the case of a queue.
+    /// Returns whether this limit would admit a request under `rule`. Always true for a queue.
     pub(crate) fn admits(&self, rule: &Rule) -> bool {
         match self.state {
             Some(state) if state.is_bucket() => state.remaining >= u64::from(rule.hits.get()),
             Some(state) => state.remaining > 0,
-            // A full queue denies only requests that another limit has stopped.
+            // A full queue alone denies nothing, because a request is queued only after it exceeds another limit.
             None => true,
         }
     }

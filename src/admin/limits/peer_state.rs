@@ -51,7 +51,8 @@ impl Survey {
         survey
     }
 
-    /// Sends another `question` and adds the replies. It must not request denials again, or they would count twice.
+    /// Sends a follow-up `question` to the peers, and merges their replies into this survey. The question must not request
+    /// denials again, or they would be counted twice.
     pub(crate) async fn query_peers(&mut self, node: &dyn Node, question: SurveyQuery) {
         let Some(admin) = node.client_admin() else { return };
         let replies = admin.query_peers(question).await;
@@ -135,7 +136,8 @@ impl Survey {
         self.denials.entry((index, key, window)).or_default()
     }
 
-    /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_client_names`] has run.
+    /// Returns the client name for `key`, as known to this node, the configuration or a peer. Call
+    /// [`Survey::find_client_names`] first.
     pub(crate) fn name(&self, limiter: &Limiter, key: KeyHash) -> Option<String> {
         let local = limiter.clients().name(key);
         local.or_else(|| self.names.get(&key).cloned())
@@ -180,8 +182,8 @@ pub(crate) fn survey_query_for_keys(limiter: &Limiter, keys: &[(usize, KeyHash)]
     }
 }
 
-/// Normalizes `window` so that it identifies a limit. For buckets and other non-window limits, the start encodes the kind and
-/// the end varies.
+/// Normalizes `window` so that it can serve as the identifier of a limit. For buckets and other limits without a window,
+/// `start` encodes the kind of limit and `end` varies.
 fn normalize_window(window: Window) -> Window {
     let end = window.end.max(window.start);
     Window { end, ..window }

@@ -17,7 +17,7 @@ use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 
-/// The value of a fully used limit, in millionths of the limit.
+/// The usage value that represents 100% of a limit, in parts per million.
 const FULL_USAGE_PPM: u64 = 1_000_000;
 
 /// The order of a ranking.
@@ -46,7 +46,7 @@ impl SortOrder {
     }
 }
 
-/// An entry of the ranking, still without its name and its counts by node.
+/// An entry of the ranking, before the client's name and the per-node counts are added.
 struct RankedEntry {
     rank: UsageSortKey,
     /// The rule index and the client's key.
@@ -124,7 +124,8 @@ pub(crate) fn money_rule_names(node: &dyn Node) -> Vec<String> {
     admin.map(|admin| admin.money_rule_names()).unwrap_or_default()
 }
 
-/// Returns whether a full limit denies nothing, because a reload has exempted its client or moved it to another tier.
+/// Returns whether an exhausted limit no longer applies, because a reload has exempted the client or moved the client to
+/// another tier.
 fn is_limit_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: &LimitView) -> bool {
     let rules = node.limiter().rules();
     let selected = || {
@@ -137,7 +138,8 @@ fn is_limit_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: 
     view.remaining == Some(0) && selected() == Some(false)
 }
 
-/// Returns the number of rows in current windows, and the top `max_rows` of them. A heap of that size keeps memory use small.
+/// Returns the number of counter rows in current windows, and the `max_rows` highest-ranked rows. Uses a heap of `max_rows`
+/// entries to keep memory use small.
 fn top_windows(
     limiter: &Limiter,
     survey: &Survey,
@@ -147,7 +149,7 @@ fn top_windows(
     let (rules, counters) = (limiter.rules(), limiter.counters());
     let owners = RowOwnerIndex::new(limiter, &rules);
     let limit_of = |owner: &RowOwner<'_>, row: &RowView| {
-        // A rate limit service request can state the limit of its row.
+        // A request to the rate limit service can specify its own limit, which is stored in the row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
         let clients = limiter.clients();
         stated.or_else(|| clients.limit_at(owner.rule_index, owner.period, owner.key, now))
@@ -157,7 +159,7 @@ fn top_windows(
             survey.denials(it.rule_index, it.key, row.key.window)
         })
     };
-    // The least used is on top of the heap. Ties go to the earlier slot.
+    // The least used row is on top of the heap. On a tie, the row in the earlier table slot ranks higher.
     let (mut live, mut top) = (0, BinaryHeap::with_capacity(max_rows + 1));
     counters.for_each_live(|row, view| {
         if view.key.window.end <= now || view.key.rule.is_companion() || view.key.rule == RuleId::RESETS {
@@ -183,7 +185,7 @@ fn top_windows(
     });
     let sorted = top.into_sorted_vec().into_iter();
     let entries = sorted.filter_map(|(Reverse(rank), row)| {
-        // The row may have been evicted since.
+        // The row may have been evicted since the scan.
         let counted = counters.view(row)?;
         let owner = owners.get(&counted.key, now);
         let mut view = row_view(counters, &counted, Vec::new());
@@ -208,7 +210,8 @@ fn top_windows(
     (live, entries.collect())
 }
 
-/// Returns the number of buckets, concurrency limits and queues in use, and the top `max_rows` among them and the bans.
+/// Returns the number of buckets, concurrency limits and queues in use, and the `max_rows` highest-ranked entries. The entries
+/// also include bans.
 fn top_occupancies(
     limiter: &Limiter,
     survey: &Survey,

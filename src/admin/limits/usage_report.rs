@@ -202,7 +202,7 @@ fn report_periods(limiter: &Limiter, family: &RuleFamily<'_>) -> BTreeSet<Period
     family.members.iter().flat_map(periods).collect()
 }
 
-/// Checks that a report is available for `scope`, and returns the rule's current report periods within it.
+/// Checks that a report is available for `scope`. Returns the rule's current report periods that `scope` includes.
 fn validate_scope(
     limiter: &Limiter,
     rules: &Rules,
@@ -265,7 +265,7 @@ async fn scan_usage(
     })
 }
 
-/// Waits until the peers' current counts have arrived, and returns the gaps of the report.
+/// Waits until the peers' current counts have arrived, and returns the reasons why the report may be incomplete.
 async fn report_completeness(
     node: &dyn Node,
     rule: &Rule,
@@ -300,7 +300,7 @@ fn client_filter(
         (name, keys)
     });
     Ok(move |limiter: &Limiter, key| {
-        // A client has another key after a change of the identity secret.
+        // Also match by name, because a client's key changes when the identity secret changes.
         let is_named = |name: &str| {
             let shared = limiter.clients().replicated_name(key);
             shared.is_some_and(|it| it == name || it.strip_prefix("consumer ") == Some(name))
@@ -310,8 +310,8 @@ fn client_filter(
     })
 }
 
-/// Returns the name of `key` in a report. A truncated or escaped name can belong to several clients, so the key is appended to
-/// it.
+/// Returns the text of the report's client column for `key`. The key is appended to a truncated or escaped name, because
+/// several clients can share such a name.
 fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>) -> String {
     let Some(name) = name else {
         return format!("key:{key}");

@@ -1,7 +1,8 @@
 //! Reads the rows of a usage report from the counter table (docs/internals/adr/0068).
 //!
-//! A hit is counted in its client's meter row, and usually also in the row of its limit. Nodes up to 0.4.0 write only limit
-//! rows. For each replica, a client's usage therefore comes from whichever kind of row has more hits.
+//! Each hit is counted in the client's meter row, which records usage for reports. It is usually also counted in the limit row,
+//! which enforces the limit. Nodes up to version 0.4.0 write only limit rows. For each replica, the report therefore uses
+//! whichever kind of row has more hits.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use super::counter_rows::{CounterTableScanner, RowOwnerIndex};
 use super::family::RuleFamily;
 use crate::Node;
 
-/// The maximum number of rows per request for per-replica counts.
+/// The maximum number of rows whose per-replica counts are fetched in one batch.
 const BATCH_ROWS_MAX: usize = 1_000;
 
 /// The usage of one client under one tier in one window.
@@ -31,7 +32,8 @@ pub(crate) struct UsageEntry {
     pub(crate) limit: u64,
 }
 
-/// A counter row that contributes to a report: a meter row or a limit row. A client that was reset has several limit rows.
+/// A counter row that contributes to a report: either a meter row, which records usage, or a limit row, which enforces a limit.
+/// A client that was reset has several limit rows.
 struct UsageCounterRow {
     /// The key of the meter row that this row belongs to.
     meter_key: RowKey,
@@ -39,14 +41,14 @@ struct UsageCounterRow {
     row: RowRef,
     is_usage_meter: bool,
     is_bounded_mode: bool,
-    /// The hits in `row`. After deduplication, only those that the report counts.
+    /// The hits in `row`. Deduplication reduces this value to the hits that the report includes.
     hits: u64,
     /// The rule index of the client's tier according to the configuration.
     tier_index: Option<usize>,
 }
 
-/// Returns the usage under `rule`, sorted by key. `window` selects the window of each period. Windows that contain `at` are
-/// unfinished.
+/// Returns the usage of clients under `rule`, sorted by key. `window` selects the window to report for each period. A window
+/// that contains the time `at` is treated as unfinished.
 pub(crate) async fn read_usage(
     node: &Arc<dyn Node>,
     scanner: &CounterTableScanner,
@@ -125,7 +127,7 @@ fn source_rows(
             key: owner.map_or(found.key, |owner| owner.key),
             ..found
         };
-        // The meter of a tier or a period that was removed.
+        // If the meter's tier or period was removed from the configuration, use the label that was recorded for it.
         let recorded = || {
             let label = clients.tier_or_period_label(id, meter.rule);
             (None, label.and_then(|it| with_window(it.parse().ok()?)))
@@ -147,12 +149,13 @@ fn source_rows(
     source_rows
 }
 
-/// Adjusts the hits of `source_rows`, the rows of one client and period, so that no hit is counted twice. `counts` yields their
-/// per-replica counts.
+/// Adjusts the hits in `source_rows` so that no hit is counted twice. All rows belong to one client and period. `counts` yields
+/// the per-replica counts of each row.
 fn deduplicate_hits(source_rows: &mut [UsageCounterRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
     for (at, (part, counts)) in source_rows.iter_mut().zip(counts).enumerate() {
-        // Hits from before a row was evicted belong to no replica. In a bounded row, the difference is unspent tokens instead.
+        // The row's total can exceed the sum of its per-replica counts. The difference is hits from before an eviction, which
+        // belong to no replica. In bounded mode, the difference is unspent tokens instead.
         let total = std::mem::take(&mut part.hits);
         let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
         let rest = (!part.is_bounded_mode || counts.is_empty()).then_some((None, rest));
@@ -171,7 +174,8 @@ fn deduplicate_hits(source_rows: &mut [UsageCounterRow], counts: &mut impl Itera
     }
 }
 
-/// Builds an entry with the tier and the limit for each of `groups`. A finished window uses the recorded tier and limit.
+/// Builds a usage entry, including the tier and the limit, for each of `groups`. For a finished window, the recorded tier and
+/// limit are used.
 fn entries<'p>(
     limiter: &Limiter,
     family: &RuleFamily<'_>,
@@ -212,7 +216,7 @@ fn entries<'p>(
     };
     let mut entries: Vec<_> = groups.filter_map(entry).collect();
     entries.sort_by(|a, b| (a.key, &a.tier, a.period).cmp(&(b.key, &b.tier, b.period)));
-    // A tier has two meters if it has shared the counters of its rule for a part of the window.
+    // Merge duplicate entries. A tier has two meter rows if it shared its rule's counters for part of the window.
     entries.dedup_by(|next, previous| {
         let is_same = (next.key, &next.tier, next.period) == (previous.key, &previous.tier, previous.period);
         if is_same {
@@ -263,7 +267,8 @@ mod tests {
             admitted,
             granted: 0,
         };
-        // The first generation has no meter. The second serves 100 hits, of which the limit counts 4 before a reset and 5 after it.
+        // Generation 1 writes no meter row. Generation 2 serves 100 hits, of which the limit rows count 4 before a reset and 5
+        // after it.
         let rows: [&[_]; 3] = [&[(2, 100)], &[(1, 6), (2, 4)], &[(1, 1), (2, 5)]];
         let mut counts = rows.into_iter().map(|row| row.iter().map(count).collect());
         deduplicate_hits(&mut source_rows, &mut counts);

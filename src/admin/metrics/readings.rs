@@ -55,7 +55,7 @@ pub struct Metrics {
     pub client_resets: u64,
     /// The number of rules whose limits are overridden at runtime.
     pub limits_changed: u64,
-    /// The statistics of the snapshots of long-window counters, if snapshots are enabled.
+    /// Statistics about saving long-window counters to disk; `None` if these snapshots are disabled.
     pub snapshots: Option<SnapshotStats>,
     /// The file and the expiry time, in Unix seconds, of each active certificate.
     pub certificate_ends: Vec<(String, u64)>,

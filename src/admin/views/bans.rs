@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BansView {
-    /// The number of active bans, listed or not.
+    /// The total number of active bans, including those omitted from `bans`.
     pub total: u64,
     /// The bans with the latest end times.
     pub bans: Vec<BanView>,
@@ -36,6 +36,6 @@ pub struct UnbanView {
     pub rule: String,
     /// The client's key.
     pub key: String,
-    /// Whether the client was banned. If not, its name may be wrong.
+    /// Whether the client was banned. If false, the request may have misspelled the client's name.
     pub was_banned: bool,
 }

@@ -12,7 +12,7 @@ pub struct ClusterRanking {
     /// The ID of the queried node.
     #[serde(default)]
     pub node_id: Option<String>,
-    /// The number of counters in windows that have not ended, listed or not.
+    /// The total number of counters in current windows, including those omitted from `limits`.
     pub live_keys: u64,
     /// The top counters, in the requested order.
     pub limits: Vec<ClusterRow>,
@@ -53,9 +53,9 @@ pub struct ClusterRow {
 pub struct ClientReport {
     /// The client name that was looked up.
     pub client: String,
-    /// The client's limits, and the exhausted limits that it shares with all clients.
+    /// The client's own limits, plus any exhausted limits that all clients share.
     pub windows: Vec<ClientWindowView>,
-    /// The rule whose `deny` list has the client, or `limits.deny`.
+    /// The source of the deny list that contains the client, if any: a rule's name, or `limits.deny`.
     #[serde(default)]
     pub rejected_by: Option<String>,
     /// The client's runtime limits.
@@ -76,7 +76,7 @@ pub struct OverrideRequest {
     /// The client's key, 32 hex digits, as an alternative to `client`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The limits, such as `12/month`. Not for a ban.
+    /// The limits to set, such as `12/month`. Must be empty for a ban.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<String>,
     /// The duration of the override in seconds. Required for a ban.
@@ -97,7 +97,7 @@ pub struct OverrideView {
     pub windows: Vec<String>,
     /// The time of the change, RFC 3339.
     pub since: String,
-    /// The end, RFC 3339; `null` if it lasts until it is removed.
+    /// The expiry time of the override, RFC 3339; `null` if the override lasts until it is removed.
     pub until: Option<String>,
 }
 
@@ -109,7 +109,7 @@ pub struct OverrideChange {
     pub current: OverrideView,
     /// The override that the change replaced.
     pub previous: Option<OverrideView>,
-    /// Whether the client has any usage. If not, its name may be wrong.
+    /// Whether the client has any usage. If false, the request may have misspelled the client's name.
     pub is_counted: bool,
     /// The live nodes that have not confirmed the change.
     pub unaware: Vec<String>,
@@ -118,7 +118,7 @@ pub struct OverrideChange {
 /// The response to `GET /v1/overrides`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OverridesView {
-    /// The number of clients with runtime limits, listed or not.
+    /// The total number of clients with runtime limits, including those omitted from `overrides`.
     pub total: u64,
     /// The most recent changes.
     pub overrides: Vec<OverrideView>,
@@ -131,7 +131,7 @@ pub struct UsagePage {
     pub usage: Vec<UsageRow>,
     /// The `cursor` of the next page; `null` on the last one.
     pub next: Option<String>,
-    /// Whether the report includes all hits. Absent up to 0.4.0.
+    /// Whether the report includes all hits. Versions up to 0.4.0 omit this field.
     #[serde(default)]
     pub complete: bool,
     /// The reasons for which the report may be incomplete, and other warnings.
@@ -143,7 +143,7 @@ pub struct UsagePage {
 pub struct UsageRow {
     /// The name of the rule.
     pub rule: String,
-    /// The client's name, or `key:` and its key if the name is unknown or a credential.
+    /// The client's name. If the name is unknown or is a credential, this is `key:` followed by the client's key.
     pub client: String,
     /// The client's tier; `null` for the rule's own limits.
     pub tier: Option<String>,
@@ -157,7 +157,7 @@ pub struct UsageRow {
     pub used: u64,
     /// The client's limit.
     pub limit: u64,
-    /// Whether all hits of this window are included. Absent up to 0.4.0.
+    /// Whether all hits of this window are included. Versions up to 0.4.0 omit this field.
     #[serde(default)]
     pub complete: bool,
 }

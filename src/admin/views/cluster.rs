@@ -45,7 +45,7 @@ pub struct SelfView {
     pub frame_version: u8,
 }
 
-/// The response to `READ_METHODS` and `PUT /v1/mode`.
+/// The response to `GET` and `PUT /v1/mode`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModeView {
     /// The mode that is now set on this node and is propagating to the others.
@@ -65,7 +65,7 @@ pub struct RosterView {
     pub bounded: bool,
     /// All current members, and the departed ones that are still relevant.
     pub members: Vec<MemberView>,
-    /// The current window of every period in use.
+    /// This node's share status in the current window of each period in use.
     pub shares: Vec<ShareView>,
     /// The replicas, as `node/generation`, whose tokens this node has inherited.
     pub inherited: Vec<String>,
@@ -80,11 +80,12 @@ pub struct MemberView {
     pub node_id: String,
     /// The member's start time, in Unix microseconds.
     pub generation: u64,
-    /// The time since which the queried node counts the member, RFC 3339.
+    /// The time from which the queried node includes this member in its roster, RFC 3339.
     pub from: String,
-    /// The member takes no share of windows that start after this time; `null` if it has not departed.
+    /// The cutoff time of a departed member, which takes no share of windows that start later. `null` if the member has not
+    /// departed.
     pub departed_until: Option<String>,
-    /// The time since which membership reports the member as dead; `null` while it is alive.
+    /// The time at which the membership protocol marked the member as dead; `null` while it is alive.
     pub dead_since: Option<String>,
     /// Whether the member's own roster includes the queried node.
     pub lists_this_node: bool,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 
-/// One active rule: an element of `rules` in `GET /v1/limits`, and the response to `READ_METHODS`, `PUT`, `PATCH` and `DELETE
+/// One active rule. It is an element of `rules` in `GET /v1/limits`, and the response to `GET`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleView {
@@ -23,8 +23,8 @@ pub struct RuleView {
     pub source: RuleSource,
     /// The time at which the limits were set, by an override or by the last configuration load, RFC 3339.
     pub since: Option<String>,
-    /// In bounded mode, if a current window began before the change: the limits apply to windows that start after this time,
-    /// RFC 3339. `null` if they already apply, or while `unaware` is not empty.
+    /// The time at which changed limits take effect in bounded mode, RFC 3339. They apply only to windows that start after this
+    /// time. `null` if the limits already apply, or while `unaware` is not empty.
     #[serde(default)]
     pub from: Option<String>,
     /// The runtime override; `null` if there is none.
@@ -147,7 +147,7 @@ pub struct ResetView {
     pub rule: String,
     /// The client's key.
     pub key: String,
-    /// Whether this node had recorded any hits for the client. If not, the name may be wrong.
+    /// Whether this node had recorded any hits for the client. If false, the request may have misspelled the client's name.
     #[serde(default)]
     pub is_counted: bool,
     /// The state of the client's windows after the reset.
@@ -170,7 +170,7 @@ pub struct ResetWindowView {
 /// The response to `GET /v1/limits`: the active rules and the keys being counted. [`super::ClusterRanking`] adds their denials.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitsView {
-    /// The number of counters in windows that have not ended, listed or not.
+    /// The total number of counters in current windows, including those omitted from `limits`.
     pub live_keys: u64,
     /// The counters with the highest totals, in descending order.
     pub limits: Vec<LimitView>,
@@ -202,7 +202,8 @@ pub struct LimitView {
     pub own: u64,
     /// Hits admitted by other nodes, as far as this node knows.
     pub peers: u64,
-    /// The sum of `own` and `peers`, less refunds. For other limits: the tokens, slots or queue entries in use.
+    /// The sum of `own` and `peers`, minus refunds. For a limit without a window, this is the number of tokens, slots or queue
+    /// entries in use.
     pub total: u64,
     /// The remaining hits, as reported to clients. In bounded mode, it is also 0 once no live node has tokens.
     pub remaining: Option<u64>,

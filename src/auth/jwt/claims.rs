@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 /// Claims that hold a space-separated list (RFC 8693 §4.2; Microsoft Entra ID uses `scp`).
 const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 
-/// Accepts any value in a [`RequiredClaim`].
+/// The wildcard that matches any value in a [`RequiredClaim`].
 const ANY_VALUE: &str = "*";
 
 /// The claims of a verified token.
@@ -34,7 +34,8 @@ impl Claims {
         find_claim(&self.0, name)?.as_str()
     }
 
-    /// Whether the claim `name` is `wanted`, or is a list or a scope that contains it.
+    /// Returns whether the claim `name` equals `wanted`. For an array or a space-separated scope claim, returns whether it
+    /// contains `wanted`.
     pub(crate) fn has_claim_value(&self, name: &str, wanted: &str) -> bool {
         find_claim(&self.0, name)
             .is_some_and(|value| contains(name, value, &|text| wanted == ANY_VALUE || wanted == text))

@@ -12,7 +12,7 @@ pub enum DiscoveryError {
     /// The document is not JSON, or lacks a valid `issuer` or `jwks_uri`.
     #[error("the discovery document has no valid `issuer` and `jwks_uri`")]
     Invalid,
-    /// The document describes this issuer instead of the configured one.
+    /// The document describes a different issuer than the configured one. The field holds the issuer from the document.
     #[error("the discovery document is for issuer {0:?}; `issuer` must match exactly")]
     OtherIssuer(String),
     /// The document was fetched over HTTPS, but points to plain HTTP.

@@ -17,7 +17,7 @@ use crate::{Consumer, Issuer};
 #[derive(Debug, Default)]
 pub(crate) struct Issuers(HashMap<String, IssuerEntry>);
 
-/// An issuer with its JWKS cache and the credential that represents it for its consumer.
+/// A JWT issuer, with its JWKS cache and the stored credential that links it to its consumer.
 #[derive(Debug)]
 struct IssuerEntry {
     issuer: Issuer,
@@ -94,7 +94,8 @@ impl Issuers {
             true => token.check_times(policy, now),
             false => Err(TokenRejection::Audience),
         };
-        // No key could make an expired token valid, so it need not wait for one.
+        // If the keys are unavailable, run the other checks first. An expired token is then rejected without waiting for a key
+        // fetch.
         entry
             .verify(&token, tenant)
             .map_err(|rejection| match rejection {

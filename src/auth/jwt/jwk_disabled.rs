@@ -1,4 +1,4 @@
-//! Key documents in a build without the Cargo feature `gateway`. None has a usable key.
+//! A stub JWKS parser for builds without the Cargo feature `gateway`. It finds no usable key in any document.
 
 use super::key::TokenKey;
 

@@ -94,7 +94,7 @@ impl fmt::Display for JwksUrl {
 /// The options for fetching an issuer's keys. The default is a plain JWKS request that trusts the system CAs.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct FetchOptions {
-    /// Set if the URL is a discovery document, which must name this issuer.
+    /// The issuer that the discovery document must name. Set only if the URL points to a discovery document.
     expected_issuer: Option<String>,
     ca: Option<PathBuf>,
     bearer_token_file: Option<PathBuf>,
@@ -152,7 +152,7 @@ pub struct JwksCache {
     /// The cached keys; `None` until the first successful fetch.
     keys: ArcSwapOption<Vec<Jwk>>,
     has_key_miss: AtomicBool,
-    /// The key IDs that were not in the cache. Never locked for a token with a cached key.
+    /// The key IDs that tokens named but the cache lacked. Verifying a token with a cached key never takes this lock.
     key_misses: Mutex<KeyMisses>,
     last_error: ArcSwapOption<String>,
 }
@@ -201,13 +201,15 @@ impl JwksCache {
         discovery::jwks_url(document, &self.url, issuer.ok_or(DiscoveryError::Invalid)?)
     }
 
-    /// Marks the start of a fetch. The next [`Self::renew`] resolves all key IDs that were missed before this call.
+    /// Marks the start of a fetch. The next [`Self::renew`] determines whether the key IDs that caused cache misses before this
+    /// call exist.
     pub fn fetch_started(&self) {
         self.has_key_miss.store(false, SeqCst);
         self.key_misses().record_fetch_start();
     }
 
-    /// Sets whether fetches are paused after a successful one. Unknown key IDs are then rejected without waiting for a fetch.
+    /// Sets whether fetching is paused after a successful fetch. During the pause, unknown key IDs are rejected without waiting
+    /// for a fetch.
     pub fn set_paused(&self, is_paused: bool) {
         self.key_misses().set_fetch_paused(is_paused);
     }
@@ -273,7 +275,7 @@ impl JwksCache {
             return Err(TokenRejection::Signature);
         }
         let rejection = match id.filter(|_| keys.iter().any(|jwk| jwk.id.is_some())) {
-            // Without key IDs, a new key cannot be told from a bad signature.
+            // Without key IDs, a token signed with a new key is indistinguishable from one with a bad signature.
             None => TokenRejection::Signature,
             Some(id) => {
                 let id = CredentialHash::of_key(id.as_bytes());

@@ -159,7 +159,7 @@ impl TokenKey {
     /// Verifies the signature in `signed` with this key and the token's `algorithm`.
     pub(crate) fn verifies_signature(&self, algorithm: &str, signed: &SignedMessage<'_>) -> bool {
         static INSTALL_PROVIDER: Once = Once::new();
-        // A provider that is already installed in this process performs the same checks.
+        // If another crypto provider is already installed in this process, keep it. It performs the same checks.
         INSTALL_PROVIDER.call_once(|| {
             let _ = RING_PROVIDER.install_default();
         });
@@ -264,7 +264,7 @@ mod tests {
         serde_json::from_str(TOKEN_FIXTURES_JSON).unwrap()
     }
 
-    /// RFC 7515, appendix A.1.
+    /// The example key from RFC 7515, appendix A.1.
     const RFC_KEY: &str =
         "AyM1SysPpbyDfgZld3umj1qzKObwVMkoqQ-EstJQLr_T-1qS0gZH75aKtMN3Yj0iPS4hcgUuTwjAzZr1Z9CAow";
     const RFC_TOKEN: &str = "eyJ0eXAiOiJKV1QiLA0KICJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQo\
@@ -297,7 +297,7 @@ mod tests {
                 let token = Token::parse(&token).unwrap();
                 assert_eq!(token.is_signed_by([&keys[0]]), its_pem == pem, "{algorithm}");
                 assert_eq!(token.is_signed_by([&keys[1]]), other == fixture, "{algorithm}");
-                // Nobody who knows a public key can sign with it as with a secret.
+                // A token that was signed with the public key as an HMAC secret is rejected.
                 assert!(!token.is_signed_by([&TokenKey::of_secret(&its_pem).unwrap()]));
             }
         }

@@ -1,17 +1,20 @@
-//! Key IDs that tokens named but the cached JWKS lacks.
+//! Tracks key IDs that appear in tokens but are missing from the cached JWKS.
 //!
-//! A key ID only counts as unknown once a fetch that started after its first use has not found it. Until then it may belong
-//! to a key that the issuer has just published, and a 401 would sign the user out. The exception is the pause after a
-//! successful fetch for a missed key: no fetch can start, so the fresh JWKS decides.
+//! A missing key ID may belong to a key that the issuer has just published, and a 401 would sign the user out. The ID therefore
+//! counts as unknown only if a fetch that started after its first use does not find it.
+//!
+//! There is one exception. After a successful fetch for a missing key, fetching pauses. During that pause, every ID that the
+//! fresh JWKS lacks counts as unknown.
 
 use std::collections::HashSet;
 
 use crate::credential::CredentialHash;
 
-/// The maximum size of each set, because clients choose key IDs freely. An ID that does not fit is not tracked.
+/// The maximum number of key IDs in each set of `KeyMisses`. A bound is needed because clients can send arbitrary IDs. IDs
+/// beyond the bound are not tracked.
 const KEY_IDS_MAX: usize = 1024;
 
-/// Hashes of key IDs, by the progress of their lookup.
+/// The hashes of key IDs that were not in the cache, grouped by state: awaiting a fetch, being fetched, or confirmed absent.
 #[derive(Debug, Default)]
 pub(crate) struct KeyMisses {
     ids_awaiting_fetch: HashSet<CredentialHash>,
@@ -21,7 +24,8 @@ pub(crate) struct KeyMisses {
 }
 
 impl KeyMisses {
-    /// Records a miss. Returns whether the key counts as absent.
+    /// Records a cache miss for the key ID `id`. Returns true if an earlier fetch confirmed that the key is absent, or if
+    /// fetching is paused.
     pub(crate) fn record_and_check_absent(&mut self, id: CredentialHash) -> bool {
         let is_absent = self.absent_ids.contains(&id);
         if !is_absent && self.ids_awaiting_fetch.len() < KEY_IDS_MAX {
@@ -39,8 +43,8 @@ impl KeyMisses {
         self.ids_in_current_fetch = std::mem::take(&mut self.ids_awaiting_fetch);
     }
 
-    /// Marks the key IDs of the finished fetch as absent. This includes IDs that it found, which is harmless: cached keys are
-    /// searched first.
+    /// Marks all key IDs that were waiting for the completed fetch as absent, even those that the fetch found. This is
+    /// harmless, because the cached keys are searched first.
     pub(crate) fn record_fetch_success(&mut self) {
         if self.absent_ids.len() + self.ids_in_current_fetch.len() > KEY_IDS_MAX {
             self.absent_ids.clear();

@@ -1,7 +1,7 @@
-//! Remembers successful public key verifications, which cost more than the rest of a request.
+//! Caches successful public key verifications, which cost more than the rest of a request.
 //!
-//! An entry only states that one key signed one token, which never stops being true. Callers ask about their current keys and
-//! check times and claims on every request, so expiry and key removal need no invalidation.
+//! An entry states only that one key signed one token, which remains true forever. On every request, callers look up only their
+//! current keys, and check the token's times and claims. Token expiry and key removal therefore need no cache invalidation.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -10,8 +10,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::key::{SignedMessage, TokenKey};
 
-/// The maximum entries in each of the two generations, which is the capacity of a table with 8,192 slots. Both take 528 KiB in
-/// total.
+/// The maximum number of entries in each of the cache's two generations. It equals the capacity of a hash table with 8,192
+/// slots. The two tables take 528 KiB in total.
 const GENERATION_CAPACITY: usize = 7168;
 
 /// SHA-256 of a key's fingerprint and a token's digest. The token itself is not kept.
@@ -37,7 +37,8 @@ pub(crate) fn is_signed_by_any<'k>(
     CACHE.with_borrow_mut(|cache| cache.verify(keys, signed, verify))
 }
 
-/// Approximates least recently used eviction: when the current generation is full, the previous one is dropped.
+/// A cache of verified signatures that approximates LRU eviction with two generations of entries. When the current generation
+/// is full, the previous generation is dropped.
 #[derive(Default)]
 struct SignatureCache {
     current_generation: HashSet<CacheKey>,
@@ -101,7 +102,8 @@ mod tests {
         TokenKey::new(DecodingKey::from_rsa_raw_components(&[modulus], &[3]), "")
     }
 
-    /// Returns the result and the number of verifications. Only `key(1)` has signed anything, always with `valid`.
+    /// Verifies a token through `cache`, and returns the result and the number of uncached verifications. The mock verifier
+    /// accepts only the signature `valid` with the key `test_rsa_key(1)`.
     fn verify_counting_misses(
         cache: &mut SignatureCache,
         keys: &[TokenKey],

@@ -26,7 +26,8 @@ impl<'t> Tenant<'t> {
         self.issuer.replace(self.id, TENANT_PLACEHOLDER)
     }
 
-    /// Whether a key published for `issuer` may sign for this tenant. The shared JWKS also lists keys of single tenants.
+    /// Returns whether a key that is published for `issuer` may sign tokens for this tenant. The check is needed because the
+    /// shared JWKS also lists keys that are restricted to one tenant.
     pub(crate) fn accepts_key_issuer(self, issuer: &str) -> bool {
         issuer.replace(TENANT_PLACEHOLDER, self.id) == self.issuer
     }

@@ -12,7 +12,7 @@ use super::signature_cache::is_signed_by_any;
 use crate::credential_source::BASE64_URL;
 use crate::rejection::TokenRejection;
 
-/// The maximum length of a token in bytes. Tokens that list the groups of a large company reach half of it.
+/// The maximum length of a token in bytes. Tokens that list a user's groups in a large company can reach half this size.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
 /// The header parameter that lists mandatory extensions (RFC 7515 §4.1.11). Weir supports none, and rejects tokens that have
@@ -40,7 +40,7 @@ pub struct TokenPolicy {
     pub times: TimeChecks,
     /// The maximum time from now until `exp`. `None` accepts any expiry, or none.
     pub lifetime_max: Option<Duration>,
-    /// Tolerated clock skew for all times. `None`: 60 seconds for `nbf` only.
+    /// The clock skew tolerated in all time checks. If `None`, the tolerance is 60 seconds for `nbf`, and zero otherwise.
     pub leeway: Option<Duration>,
     /// Claims that tokens must have on this route.
     pub claims: Vec<RequiredClaim>,

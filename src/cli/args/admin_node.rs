@@ -55,8 +55,11 @@ impl AdminNode {
         AdminClient::new(self.address(), self.bearer_token()?.as_deref())
     }
 
-    /// Returns the admin address. If it is the default and no gateway listens there, returns the address of a local `weir
-    /// ratelimit` instead. It also does so in that service's container, where port 8001 may be Envoy's.
+    /// Returns the address of the admin API to use.
+    ///
+    /// If the address is the default and a local `weir ratelimit` is listening, returns that service's address in two cases:
+    /// nothing listens on the default address, or the command runs in the service's container. In that container, port 8001 may
+    /// belong to Envoy.
     pub(crate) fn address(&self) -> &str {
         let is_bound = |address: &str| {
             let probed = address.parse().map(weir_io::sockets::probe);

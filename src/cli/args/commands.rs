@@ -1,4 +1,4 @@
-//! The commands of `weir`, and the flags of those that have few.
+//! Declares the commands of `weir`. Commands with only a few flags also declare their flags here.
 
 use std::path::PathBuf;
 

@@ -6,7 +6,8 @@ use clap::{Command, CommandFactory as _};
 
 use super::Cli;
 
-/// The parent command, heading and members of each group, most used first. Members that this build lacks are omitted.
+/// The groups of subcommands in the help text, most used first. Each entry is (parent command, heading, subcommands).
+/// Subcommands that this build lacks are not shown.
 const GROUPS: [(&str, &str, &str); 8] = [
     ("weir", "Common commands", "run check status limits usage"),
     ("weir", "Cluster and keys", "mode roster keygen"),

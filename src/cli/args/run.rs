@@ -211,7 +211,7 @@ impl FlagValue for Option<PathBuf> {
         matches.get_one(id).cloned()
     }
 
-    /// Replaces a path that is not UTF-8 with an invalid one, which is rejected later.
+    /// Converts the path to a string. A non-UTF-8 path is replaced with an invalid path, so that it is rejected later.
     fn to_strings(&self) -> Vec<String> {
         let text = |path: &PathBuf| path.to_str().unwrap_or("\0").to_owned();
         self.iter().map(text).collect()
@@ -277,7 +277,8 @@ fn setting_arg(argument: &'static Argument) -> Arg {
     }
 }
 
-/// Builds the clap argument for a flag that is not a setting: a file, or a part of the one rule that flags can define.
+/// Builds the clap argument for a flag that has no configuration setting. Such a flag names a file, or defines part of the
+/// command line's rate limit rule.
 fn non_setting_arg(flag: &str) -> Arg {
     match flag {
         "--config" => flag_arg("config", "WEIR_CONFIG", "FILE")

@@ -10,9 +10,11 @@ use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
 use crate::output::print_err;
 
-/// Writes the converted configuration to `--output` or standard output, and the unsupported features and route summary to
-/// standard error. Returns exit code 1 if the conversion fails, in which case it prints only the errors, or if a route is
-/// closed under `--strict`.
+/// Writes the converted configuration to `--output` or standard output. Writes the unsupported features and the route summary
+/// to standard error.
+///
+/// If the conversion fails, prints only the errors and returns exit code 1. With `--strict`, also returns 1 if a route is
+/// closed (rejects requests).
 ///
 /// # Errors
 /// The result cannot be written.

@@ -49,7 +49,7 @@ fn print_api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
         writeln!(out, "{}", hash(key))?;
         return Ok(());
     }
-    // 192 bits, and no padding.
+    // 24 bytes give 192 random bits, and encode to base64 without padding.
     let key = URL_SAFE_NO_PAD.encode(StdRng::from_os_rng().random::<[u8; 24]>());
     writeln!(out, "{key}\n{}", hash(&key))?;
     Ok(())

@@ -22,7 +22,7 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// # Errors
 /// The configuration is invalid (all its errors are reported), an address cannot be bound, or a part of the node has failed.
 pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    // Loading a large configuration takes a while, and a SIGHUP may arrive meanwhile.
+    // Install the signal handlers first, because a SIGHUP may arrive while a large configuration is loading.
     let hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
     // Record the state of the files before reading them, so that no later change is missed.
     let kong_paths = args
@@ -34,7 +34,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let loaded = match args.reload(&had_settings) {
         Ok(loaded) => loaded,
         Err(errors) => {
-            // Every error names its own origin.
+            // Each error already names its source, so no context is added.
             print_startup_error(errors);
             return Ok(ExitCode::FAILURE);
         }
@@ -61,7 +61,8 @@ pub(crate) fn exit_code(ending: ShutdownOutcome) -> ExitCode {
     }
 }
 
-/// Logs ineffective settings and differences from Kong, and frees the syntax tree, which is larger than the configuration.
+/// Extracts the configuration, and frees the syntax tree, which is larger. Also logs settings that have no effect, and
+/// differences from Kong.
 fn into_config(loaded: LoadedConfig) -> Config {
     for warning in loaded.config.warnings(&loaded.layer) {
         weir_telemetry::log::warn!(%warning, "configuration may not work as intended");

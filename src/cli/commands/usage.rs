@@ -19,11 +19,11 @@ const PAGE_ROWS: usize = 5_000;
 /// The exit code for a report that may lack hits.
 const EXIT_INCOMPLETE: u8 = 3;
 
-/// Prints the report, and its warnings on standard error. It reads all pages first, so a slow reader cannot make the report
-/// expire.
+/// Prints the report to standard output, and its warnings to standard error. Fetches all pages before printing, so that the
+/// report cannot expire while the output is consumed slowly.
 ///
 /// # Errors
-/// The node rejects the request or does not respond. Nothing is printed then.
+/// The node rejects the request or does not respond. Nothing is printed in that case.
 pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
     let report = fetch(args).await?;
     let (mut usage, complete, mut warnings) = (report.usage, report.complete, report.warnings);
@@ -105,7 +105,8 @@ fn usage_api_path(args: &UsageArgs, cursor: Option<&str>) -> String {
     format!("/v1/usage?{}", query.finish())
 }
 
-/// Returns a part of a JSON array, with one element on each line.
+/// Formats `rows` as one chunk of a JSON array, with one element per line. The first chunk opens the array, and the last chunk
+/// closes it.
 fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::Result<String> {
     let lines: Vec<_> = rows.iter().map(serde_json::to_string).collect::<Result<_, _>>()?;
     let start = if is_first { "[" } else { "," };
@@ -119,7 +120,7 @@ fn as_table(rows: &[UsageRow], units: &RuleUnits) -> String {
         let [used, limit] =
             [row.used, row.limit].map(|hits| units.format_number(&row.rule, &row.period, hits));
         let tier = row.tier.as_deref().unwrap_or("-");
-        // A reported period without a window has no limit.
+        // A limit of 0 means that the period is reported but has no limit.
         let limit = if row.limit == 0 { "-" } else { limit.as_str() };
         let cells = [&*row.client, tier, &used, limit, &row.period, &row.window_start];
         table.add_row(cells.map(|cell| sanitize(cell).into_owned()));
@@ -141,7 +142,7 @@ fn csv_line(row: &UsageRow) -> String {
     format!("{},{},{}\n", texts.join(","), row.used, row.limit)
 }
 
-/// Quotes `text` as RFC 4180 requires. A leading apostrophe keeps spreadsheets from running it as a formula.
+/// Quotes `text` as RFC 4180 requires. Prefixes an apostrophe to text that a spreadsheet would run as a formula.
 fn csv_field(text: &str) -> Cow<'_, str> {
     let text = sanitize(text);
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);

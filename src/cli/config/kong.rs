@@ -18,7 +18,7 @@ pub(crate) fn read_kong(paths: &[PathBuf], policies: SyncPolicyMapping) -> Resul
     convert_all(&read_sources(paths)?, policies, &env_variable)
 }
 
-/// Like `read_kong`, for a configuration file that refers to secrets instead of containing them.
+/// Like `read_kong`, but the converted configuration contains references to secrets instead of their values.
 ///
 /// # Errors
 /// As for `read_kong`.

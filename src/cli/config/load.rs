@@ -39,13 +39,14 @@ impl RunArgs {
         self.reload(&AtomicBool::new(false))
     }
 
-    /// Like [`Self::load`], for a process that loads repeatedly. Once the `--config` file has had settings, which
-    /// `had_settings` records, an empty file is an error: a failed write would otherwise remove all access rules.
+    /// Like [`Self::load_config`], for a process that reloads its configuration. `had_settings` records whether the `--config`
+    /// file has ever contained settings. If it has, an empty file is an error, so that a failed write cannot remove all access
+    /// rules.
     pub(crate) fn reload(&self, had_settings: &AtomicBool) -> Result<LoadedConfig, ConfigErrors> {
         self.load_config_filtered(had_settings, |_| false)
     }
 
-    /// Like [`Self::load`], but unavailable secrets are warnings. The result must not serve requests.
+    /// Like [`Self::load_config`], but an unavailable secret is only a warning. The result must not be used to serve requests.
     pub(crate) fn load_for_another_host(&self) -> Result<LoadedConfig, ConfigErrors> {
         self.load_config_filtered(&AtomicBool::new(false), |_| true)
     }
@@ -57,7 +58,7 @@ impl RunArgs {
     ) -> Result<LoadedConfig, ConfigErrors> {
         let mut upper = self.checked_flag_settings_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
-        // Only these files can refer to secrets. Kong files have their own syntax.
+        // Only Weir's own configuration files can use its secret references. Kong files have a different syntax.
         let mut own_files = Vec::new();
         if let Some(path) = &self.config {
             let (name, text) = read_text(path, FILE_BYTES_MAX)?;
@@ -200,8 +201,8 @@ fn rejoin_limits(limits: Vec<String>) -> Vec<String> {
     whole
 }
 
-/// The maximum default number of workers. Each one handles tens of thousands of calls per second, and pods without a CPU limit
-/// see all cores of their node.
+/// The cap on the default number of workers. A cap is needed because a pod without a CPU limit sees all cores of its host. One
+/// worker handles tens of thousands of calls per second.
 const DEFAULT_WORKERS_MAX: usize = 4;
 
 impl RatelimitArgs {

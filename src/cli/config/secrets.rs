@@ -1,4 +1,4 @@
-//! Secret settings outside the configuration file: `WEIR_*_FILE` variables, and flags or variables that are empty.
+//! Reads secrets from the files that `WEIR_*_FILE` variables name, and reports secret flags or variables that are empty.
 
 use std::path::Path;
 
@@ -43,7 +43,8 @@ impl RunArgs {
                     layer.refuse(origin, &problem, "remove one of them");
                 }
             }
-            // An empty variable is how Compose leaves it unset, but an empty flag is an unset shell variable.
+            // Accept an empty variable, which Docker Compose uses to mean "unset". Reject an empty flag, which usually comes
+            // from an unset shell variable.
             if value.as_deref() == Some("") && std::env::var_os(&argument.variable).is_none() {
                 layer.refuse(
                     argument.origin(),

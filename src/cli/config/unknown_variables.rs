@@ -136,7 +136,7 @@ mod tests {
             ("WEIR_ADMIN_PORT_8001_TCP_ADDR", "10.0.0.2"),
         ];
         assert_eq!(find_unknown_variables(&links), UnknownVariables::default());
-        // Of a person.
+        // These variables resemble Kubernetes service links, but were set by a user.
         let port = find_unknown_variables(&[("WEIR_PORT", "8000"), ("WEIR_SERVICE_PORTS", "1")]);
         assert_eq!(port.strange, ["WEIR_PORT", "WEIR_SERVICE_PORTS"]);
     }

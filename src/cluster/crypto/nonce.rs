@@ -1,14 +1,14 @@
-//! The sequence number that each encrypted datagram carries as its nonce.
+//! The sequence number that each encrypted datagram carries in its nonce. Does no I/O.
 //!
-//! Pure. The 24 bytes of a nonce only have to be unique per key, and the AEAD tag authenticates them. So they can identify the
+//! The 24 bytes of a nonce only have to be unique per key, and the AEAD tag authenticates them. They can therefore identify the
 //! sender's incarnation and the datagram's sequence number:
 //!
 //! ```text
 //! incarnation (12 random bytes) | sequence (6 bytes, big endian) | marker (6 bytes)
 //! ```
 //!
-//! A node that does not know this layout decrypts such a datagram like any other. Its own nonces are random, and do not end
-//! with the marker.
+//! An older node that does not know this layout can still decrypt these datagrams. Such a node sends random nonces, which do
+//! not end with the marker.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -99,8 +99,10 @@ impl DatagramCipher {
         }
     }
 
-    /// Encrypts the concatenated `parts` into `out`, replacing its content. Allocates only if `out` is too small. The datagram
-    /// has no sequence number, like those of the first release, so a cluster of newer nodes accepts only a few of them.
+    /// Encrypts the concatenated `parts` into `out`, replacing its content. Allocates only if `out` is too small.
+    ///
+    /// The datagram has no sequence number, as in the first release. A cluster of newer nodes accepts only a few such
+    /// datagrams.
     pub fn seal(&self, rng: &mut impl CryptoRng, parts: &[&[u8]], out: &mut Vec<u8>) {
         let mut nonce = [0; NONCE_BYTES];
         if self.is_sealed() {
@@ -212,8 +214,8 @@ impl AeadKey {
             .map_err(|_| DecryptError::BadTag)
     }
 
-    /// The extended-nonce step (draft-irtf-cfrg-xchacha-03, section 2.3): HChaCha20 of the first 16
-    /// bytes of the nonce gives the message's own key, the last 8 bytes its ChaCha20-Poly1305 nonce.
+    /// Derives the key and nonce for one message (draft-irtf-cfrg-xchacha-03, section 2.3). The key is the HChaCha20 output for
+    /// the first 16 bytes of `nonce`. The last 8 bytes form the ChaCha20-Poly1305 nonce.
     fn message_key(&self, nonce: &[u8; NONCE_BYTES]) -> (LessSafeKey, Nonce) {
         let (prefix, suffix) = nonce.split_at(16);
         let subkey = hchacha::<U10>(&self.key, prefix.into());

@@ -1,4 +1,5 @@
-//! Chooses the address that a node advertises if it listens on all of them: that of the interface toward its peers.
+//! Chooses the address to advertise when a node listens on a wildcard address. Uses the address of the interface that routes to
+//! the peers.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -20,8 +21,8 @@ const ROUTE_PROBE_ADDRESSES: [IpAddr; 2] = [
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// Returns the address to advertise if none is configured: that of the interface toward the peers, or else of the default
-/// route. Returns `None` if gossip listens on a specific address, or if there is no route.
+/// Returns the address to advertise if none is configured. It is the address of the interface that routes to the peers, or else
+/// of the interface with the default route. Returns `None` if gossip listens on a specific address, or if there is no route.
 pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
     let gossip = config.cluster.gossip;
     if config.cluster.advertise.is_some() || !gossip.ip().is_unspecified() {
@@ -50,7 +51,8 @@ pub(crate) fn source_ip_for(peer: SocketAddr) -> Option<IpAddr> {
     (!source.is_unspecified()).then_some(source)
 }
 
-/// Returns the configured literal addresses, or else those of the first name that resolves.
+/// Returns the peer addresses that are configured as IP literals. If there are none, returns the addresses of the first DNS
+/// name that resolves.
 async fn peer_addresses(config: &Config) -> Vec<SocketAddr> {
     let all = || config.cluster.seeds.iter().chain(&config.cluster.dns);
     let addresses: Vec<_> = all().filter_map(|name| name.parse().ok()).collect();

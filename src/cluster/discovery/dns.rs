@@ -13,8 +13,8 @@ use weir_io::resolver::{
 
 use super::scheduler::{ADDRESSES_MAX, DnsQuery};
 
-/// The DNS timeout and attempts. A lost datagram delays the start by only this timeout; the usual five seconds are too long for
-/// pods.
+/// The timeout and the number of attempts for DNS queries. A lost datagram delays startup by one timeout, so the usual five
+/// seconds would be too long for a pod.
 const RETRY_POLICY: RetryPolicy = RetryPolicy {
     timeout: Duration::from_millis(500),
     attempts: 4,
@@ -26,7 +26,7 @@ const SRV_EXTRA_TIMEOUT: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct PeerResolver {
     servers: NameServers,
-    /// The last SRV records of each configured name, which has one lookup at a time.
+    /// The most recent SRV records of each configured name, by source index. At most one lookup per name runs at a time.
     srv_targets: HashMap<usize, Arc<Mutex<Vec<SrvTarget>>>>,
 }
 
@@ -101,7 +101,8 @@ async fn resolve(
             found = &mut addresses => (None, Some(found)),
         }
     } else {
-        // A name without addresses has no SRV targets either, and querying them would get the negative answer cached.
+        // Look up the addresses first. A name without addresses has no SRV targets either, and an SRV query would put a
+        // negative answer into DNS caches.
         (None, Some(Ok(addresses.as_mut().await?)))
     };
     let service = match service {
@@ -125,7 +126,7 @@ async fn resolve(
             failed
         }
         Ok(None) => None,
-        // Some name servers never answer SRV queries.
+        // Some name servers never answer SRV queries, so report the error only if an earlier SRV lookup found targets.
         Err(error) => (!previous.is_empty()).then_some(error),
     };
     // Do not fall back to the configured port if SRV ports are already known.
@@ -165,8 +166,11 @@ mod tests {
 
     use super::*;
 
-    /// Serves `s.test`, whose SRV targets are `a.test` and `b.test` at port 1. The address of each name ends with its letter.
-    /// The queries in `failing` get SERVFAIL: a letter stands for the addresses of a name, and `S` for the SRV records.
+    /// Runs a test DNS server for `s.test`, whose SRV targets are `a.test` and `b.test` at port 1. The last byte of each name's
+    /// address is the name's first letter.
+    ///
+    /// `failing` selects the queries that get SERVFAIL. A lowercase letter selects the address queries for that name, and `S`
+    /// selects the SRV query.
     async fn serve_test_dns(socket: UdpSocket, failing: watch::Receiver<&'static str>) {
         let mut query = [0; 512];
         while let Ok((_, client)) = socket.recv_from(&mut query).await {
@@ -209,7 +213,8 @@ mod tests {
         let mut names = PeerResolver::new(&[socket.local_addr().unwrap()]);
         let (failing, receiver) = watch::channel("");
         tokio::spawn(serve_test_dns(socket, receiver));
-        // The letters and ports of the peers, and whether the answer is complete. While `s` fails, no race decides.
+        // Each case lists the failing queries, the expected peers as letter and port, and whether the answer is complete. When
+        // the address lookup of `s` fails, the result does not depend on which answer arrives first.
         for (fails, expected) in [
             ("Ss", None),
             ("S", Some(("s2", true))),

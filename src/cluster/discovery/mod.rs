@@ -1,7 +1,8 @@
 //! Finds the addresses of peers from seeds and DNS names.
 //!
-//! A node without peers asks often, because a name may not exist yet, or list only this node, when all nodes start together. Later it
-//! keeps asking, so that clusters that started apart or were partitioned for long merge. No failure ends discovery.
+//! A node without peers repeats its lookups often. When all nodes start together, a name may not exist yet, or may list only
+//! this node. Lookups continue after peers are found, so that clusters merge after a separate start or a long partition.
+//! Discovery never stops because of a failure.
 //!
 //! - `task`: the loop that passes addresses to chitchat.
 //! - `scheduler`: decides when to resolve a name or contact an address.

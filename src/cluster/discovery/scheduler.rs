@@ -18,10 +18,13 @@ const REFRESH_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_secs(5), Du
 /// The maximum delay between lookups is this value times the number of nodes. The cluster's total query rate is then
 /// independent of its size, and some node sees a change within 10 s, which is enough.
 const REFRESH_DELAY_PER_NODE: Duration = Duration::from_millis(2_500);
-/// The number of consecutive answers that must list only this node. One answer may predate a pod that starts at the same time.
+/// The number of consecutive DNS answers that must list only this node before the node concludes that it is alone. A single
+/// answer may miss a pod that is starting at the same time.
 const SELF_ONLY_ANSWERS_MIN: u32 = 2;
-/// The normal and the long timeout of a lookup, across all search domains. The last domain is queried outside the cluster,
-/// which is slow without egress, and the name may appear meanwhile. The occasional long timeout allows for slow servers.
+/// The normal and the long timeout of one lookup, covering all search domains.
+///
+/// The normal timeout is short because the query for the last search domain leaves the cluster, and is slow if egress is
+/// blocked. The name may appear during that wait. The long timeout is used occasionally to allow for slow name servers.
 const SHORT_AND_LONG_LOOKUP_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 /// Every n-th lookup of a name uses the long timeout.
 const LOOKUPS_PER_LONG_TIMEOUT: u32 = 4;
@@ -65,14 +68,18 @@ struct PeerSource {
     lookup_count: u32,
 }
 
-/// The query variants that a node without peers uses in sequence: the first lookup number, the DNS flags, and whether to always
-/// query SRV. Each variant misses DNS caches, which would otherwise repeat an answer from before the pods were listed for half
-/// a minute (CoreDNS with `cache 30`). The gaps grow, so that unused variants remain however late the pods are listed.
+/// The DNS query variants that a node without peers uses in sequence. Each entry holds the lookup number at which the variant
+/// starts, the DNS flags, and whether to always query SRV.
+///
+/// Each new variant bypasses DNS caches. A cache would otherwise repeat a stale answer without the pods for half a minute
+/// (CoreDNS with `cache 30`). The intervals between variants grow, so that unused variants remain even if the pods are listed
+/// late.
 const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.len()] = {
     let [first, second, third, fourth] = CacheBypassFlags::ALL;
     [
         (0, first, false),
-        // The two answers that list only this node must be independent: see `SELF_ONLY_ANSWERS_MIN`.
+        // Switch variants for the second lookup, so that its answer is not a cached copy of the first. See
+        // `SELF_ONLY_ANSWERS_MIN`.
         (1, second, false),
         (3, first, true),
         (4, second, true),
@@ -82,15 +89,15 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
         (14, fourth, true),
     ]
 };
-/// The number of lookups after which the variants repeat. They take half a minute, by which time the first cached answer has
-/// expired.
+/// The number of lookups after which the query variants repeat. This many lookups take half a minute, so the first variant's
+/// cached answer has expired by then.
 const LOOKUPS_PER_VARIANT_CYCLE: u32 = 20;
 
 /// Schedules peer discovery for as long as the node runs.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
     sources: Vec<PeerSource>,
-    /// The number of configured sources. The dynamic seeds follow them as one source.
+    /// The number of configured sources. All dynamic seeds are stored as one additional source after the configured ones.
     configured_source_count: usize,
     local_addresses: BTreeSet<SocketAddr>,
     live_peers: BTreeSet<SocketAddr>,
@@ -262,7 +269,8 @@ impl Scheduler {
     /// Returns the current results of discovery.
     pub(super) fn status(&self) -> DiscoveryStatus {
         let distinct: BTreeSet<_> = self.sources.iter().flat_map(|source| &source.addresses).collect();
-        // A single seed usually names another node, and must not look like a cluster of one.
+        // Count this node even if no source lists it. Otherwise, a single seed that names another node would look like a
+        // one-node cluster.
         let lacks_own =
             !distinct.is_empty() && !self.local_addresses.iter().any(|own| distinct.contains(own));
         let [answered, nothing, failed] = self.lookup_counts_by_outcome;
@@ -284,8 +292,8 @@ impl Scheduler {
         is_own && (source.is_literal_address || source.self_only_answer_count >= SELF_ONLY_ANSWERS_MIN)
     }
 
-    /// Returns whether all service names have answers, and none lists this node. Such answers predate this node, so other nodes
-    /// that start with it may be missing too.
+    /// Returns whether every service name has a DNS answer and no answer lists this node. Such answers are older than this
+    /// node, so they may also omit other nodes that started at the same time.
     fn dns_omits_self(&self) -> bool {
         let own: BTreeSet<IpAddr> = self.local_addresses.iter().map(SocketAddr::ip).collect();
         let mut services = self.sources.iter().filter(|source| source.is_service).peekable();

@@ -14,11 +14,12 @@ pub struct DiscoveryStatus {
     pub lookups: [(&'static str, u64); 3],
     /// The time since which no peer is alive, on the gossip thread's monotonic clock; `None` while a peer is alive.
     pub alone_since: Option<Duration>,
-    /// Whether there are no sources, or all of them list only this node. A DNS name must do so twice in a row.
+    /// Whether every source of peer addresses lists only this node. Also true if there are no sources. For a DNS name, two
+    /// consecutive answers must list only this node.
     pub(crate) dns_lists_only_self: bool,
     /// Whether the names in `cluster.dns` have answers that omit this node, and so may omit other nodes too.
     pub(crate) dns_omits_self: bool,
-    /// The number of nodes that the names in `cluster.dns` list; `None` until each name has listed some.
+    /// The number of nodes that the names in `cluster.dns` list; `None` until every name has listed at least one node.
     pub(crate) dns_node_count: Option<usize>,
 }
 

@@ -55,7 +55,7 @@ impl DiscoveryConfig {
 }
 
 impl Discovery {
-    /// Creates the discovery task of a node with the address `own`, and a receiver for its status.
+    /// Creates the discovery task, and a receiver for its status. `own` is the address of this node.
     pub(crate) fn new(
         config: &DiscoveryConfig,
         own: SocketAddr,
@@ -97,7 +97,7 @@ impl Discovery {
                 }
                 debug!(%address, "starting membership handshake with a discovered address");
                 if chitchat.gossip(address).is_err() {
-                    // chitchat has stopped, and the node with it.
+                    // chitchat has stopped, which means that the node is stopping too.
                     return;
                 }
             }
@@ -155,7 +155,7 @@ impl Discovery {
     }
 }
 
-/// Waits for a change of `seeds`; `None` if there will be none.
+/// Waits until `seeds` changes, and returns the new addresses. Returns `None` if `seeds` can no longer change.
 async fn next_seeds(seeds: Option<&mut DynamicSeeds>) -> Option<Vec<SocketAddr>> {
     let seeds = seeds?;
     seeds.changed().await.ok()?;

@@ -1,4 +1,5 @@
-//! Runs bounded mode: passes membership and rules to the escrow, and its results to replication and membership.
+//! Drives the escrow, which is the state machine of bounded mode. Passes membership and rule changes to the escrow, and passes
+//! the escrow's output to replication and membership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::membership::task::MembershipCommand;
 /// The log target. It keeps this module's former path, so that existing log filters still match.
 const LOG_TARGET: &str = "weir::cluster::steward";
 
-/// Connects the escrow to the limiter, replication and membership.
+/// Connects the escrow (the state machine of bounded mode) to the limiter, replication and membership.
 pub(crate) struct EscrowDriver {
     escrow: Escrow,
     shares: Arc<ShareTable>,
@@ -66,8 +67,11 @@ impl EscrowDriver {
         driver
     }
 
-    /// Updates the bootstrap minimum from the number of nodes that DNS lists, including this one. If DNS lists none yet, a
-    /// second node is required: otherwise unlisted nodes that start together would each form their own cluster.
+    /// Updates the minimum number of members that is needed to bootstrap a cluster. `nodes` is the number of nodes that DNS
+    /// lists, including this node.
+    ///
+    /// While DNS lists no nodes, at least two members are required. This prevents nodes that start together from each forming a
+    /// separate cluster.
     pub(crate) fn handle_dns_node_count(&mut self, nodes: Option<usize>) {
         if self.bootstrap_needs_dns_majority {
             let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
@@ -85,7 +89,8 @@ impl EscrowDriver {
         self.escrow.handle_members(view.sights(), now.wall);
     }
 
-    /// Returns the escrow's next deadline, in wall-clock time. The rules are checked on every replication tick regardless.
+    /// Returns the escrow's next deadline, in wall-clock time. Rule changes need no deadline, because they are checked on every
+    /// replication tick.
     pub(crate) fn poll_timeout(&self) -> Option<UnixMillis> {
         self.escrow.poll_timeout()
     }
@@ -131,7 +136,8 @@ impl EscrowDriver {
         self.escrow.reading()
     }
 
-    /// Passes changed records to membership. If its queue is full, the next poll retries.
+    /// Passes the changed roster and handoff records to the membership task. If the task's queue is full, the next poll
+    /// retries.
     fn publish_roster_and_handoff(&mut self) {
         let membership = &self.membership;
         let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {

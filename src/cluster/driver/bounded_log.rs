@@ -12,14 +12,14 @@ use weir_telemetry::log::{info, warn};
 /// The log target. It keeps this module's former path, so that existing log filters still match.
 const LOG_TARGET: &str = "weir::cluster::notices";
 
-/// The conditions that have already been logged.
+/// Remembers which bounded mode events have been logged, so that each is logged only once.
 #[derive(Debug, Default)]
 pub(crate) struct ShareChangeLogger {
     periods_without_share: Vec<PeriodWithoutShare>,
     stale_replicas: BTreeSet<ReplicaId>,
 }
 
-/// The last logged state of a period without a share.
+/// The last logged state of a rate limit period for which this node has no share of the tokens.
 #[derive(Debug)]
 struct PeriodWithoutShare {
     period: Period,
@@ -57,8 +57,10 @@ impl ShareChangeLogger {
         notices
     }
 
-    /// Returns a notice if a period lost or regained its share. The reason changes quickly while nodes join, so a missing share
-    /// is logged again only for a later window with a different reason.
+    /// Returns a notice if this node lost or regained its share of the tokens for a period.
+    ///
+    /// The reason for a missing share changes quickly while nodes join. A missing share is therefore logged again only if the
+    /// window is later and the reason is different.
     fn notice_for_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
         let is_same_period = |it: &PeriodWithoutShare| it.period == period;

@@ -1,6 +1,8 @@
-//! Runs [`ClientSync`] on the gossip thread, and matches the answers of a survey to their question.
+//! Runs [`ClientSync`] on the gossip thread, and matches the answers of a survey (a question to all live peers) to their
+//! question.
 //!
-//! An empty question is a barrier. A peer answers it with its log versions, and the answer counts once this node holds them.
+//! A survey with an empty question is a barrier, which waits for the counts of the peers. Each peer answers with its log
+//! versions. The answer is complete once this node has received those versions.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -52,7 +54,8 @@ pub struct PeerQuery {
 struct Survey {
     encoded_question: Vec<u8>,
     pending_peers: Vec<(ReplicaId, SyncPeer)>,
-    /// The peers that answered a barrier with log versions that this node does not hold yet.
+    /// The peers that have answered a barrier (a survey that waits for their counts), each with the log versions that this node
+    /// has yet to receive.
     pending_barriers: Vec<(ReplicaId, Digest)>,
     replies: SurveyReplies,
     retry_at: Duration,

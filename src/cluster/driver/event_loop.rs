@@ -34,7 +34,8 @@ use crate::membership::task::MembershipCommand;
 use crate::status::ClusterStatus;
 use crate::transport::socket::{Received, Receiver, Sender, Transport};
 
-/// The maximum number of datagrams received per iteration. A flood then delays local updates by well under a millisecond.
+/// The maximum number of datagrams received per iteration. With this bound, a flood of datagrams delays local updates by well
+/// under a millisecond.
 const RECEIVE_BATCH_MAX: usize = 64;
 /// The maximum number of datagrams sent before the socket is read again, so that the receive buffer does not overflow during a
 /// burst to many peers.
@@ -55,10 +56,11 @@ pub(crate) enum DriverCommand {
     RowCounts(Vec<RowRef>, oneshot::Sender<Vec<RowCounts>>),
     /// Returns the rows of long windows for one batch of slots, starting at the given slot.
     SnapshotRows(u32, oneshot::Sender<SnapshotRows>),
-    /// Flushes all counts and hands off all tokens. Replies once every live peer has acknowledged the counts, and the successor
-    /// the tokens.
+    /// Flushes all counts and hands off all tokens. Replies once every live peer has acknowledged the counts and the successor
+    /// node has acknowledged the tokens.
     Leave(oneshot::Sender<()>),
-    /// Sends a question to all live peers. Without a question, waits for their counts.
+    /// Sends a question to all live peers. If the question is `None`, waits until this node has received the counts of those
+    /// peers instead.
     StartSurvey(Option<Box<SurveyQuery>>, oneshot::Sender<SurveyReplies>),
     /// Answers a peer's survey question.
     AnswerSurvey(Box<(PeerQuery, PeerReply)>),
@@ -80,12 +82,12 @@ pub(crate) struct Driver {
     pub(crate) membership_commands: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
     pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
-    /// Whether any rule uses bounded mode at startup. The node then waits for peers of a previous incarnation, whatever DNS
-    /// lists.
+    /// Whether any rule uses bounded mode at startup. If so, the node waits for peers even if DNS lists no other node, because
+    /// its previous process may have had peers.
     pub(crate) starts_in_bounded_mode: bool,
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) flusher: Flusher,
-    /// The ticket of the newest flush whose datagrams have not all been sent.
+    /// The ticket (sequence number) of the newest flush request that still has unsent datagrams.
     pub(crate) pending_flush_ticket: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) readiness: Readiness,
@@ -115,8 +117,8 @@ impl Driver {
         let escrow = self.escrow.poll_timeout().map(|at| self.clock.to_monotonic(at));
         let deadline = escrow.map_or(core, |at| at.min(core));
         tokio::select! {
-            // Biased to avoid the random draw. The order does not matter, because every wakeup runs the same iteration, which
-            // checks everything.
+            // `biased` avoids the cost of choosing a random branch. The order does not matter, because every wakeup runs the
+            // same iteration, which checks all event sources.
             biased;
             () = self.flusher.wait_for_request() => {}
             () = self.receiver.readable() => {}
@@ -165,8 +167,8 @@ impl Driver {
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
         notices.into_iter().for_each(clock::log_time_notice);
         if was_connected && !self.replication.is_in_touch() {
-            // The runtime has not polled the socket since this node was paused, and would report it as empty. It polls before
-            // any timer fires.
+            // The runtime has not polled the socket since this node was paused, and would report the socket as empty. A short
+            // sleep fixes that, because the runtime polls its sockets before it fires any timer.
             self.clock.sleep_until(self.clock.monotonic() + SLEEP_MIN).await;
         }
         // Update the shares before handling requests that need tokens: a window may just have started.
@@ -180,8 +182,8 @@ impl Driver {
             self.replication.handle_timeout(now);
         }
         let more_to_send = self.send_datagram_batch().await;
-        // Datagrams in the core's outbox are not sent yet either. A request that has waited since this node was paused is
-        // released only once the peers have been resynchronized.
+        // A flush is not complete while the core's outbox still holds datagrams. After this node was paused, waiting requests
+        // are released only once the node has resynchronized with its peers.
         let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
         if let Some(ticket) = self.pending_flush_ticket.take_if(|_| is_flushed) {
             self.flusher.complete_flushes_through(ticket);
@@ -213,7 +215,8 @@ impl Driver {
             let now = self.clock.now();
             match self.receiver.receive(now.monotonic) {
                 Some(Received::Frame(frame)) => {
-                    // After a stall, the earlier time could precede the frame's, and make the sender's clock seem fast.
+                    // Read the clock again. After a stall, `now` could be earlier than the frame's timestamp, so the sender's
+                    // clock would appear to be ahead.
                     if let Err(error) = self.replication.handle_datagram(frame, self.clock.now()) {
                         debug!(%error, "replication frame refused");
                     }
@@ -228,7 +231,7 @@ impl Driver {
                     }
                 }
                 Some(Received::UnverifiedSender(from)) => {
-                    // If the queue is full, the next such message retries.
+                    // If the queue is full, the next message from this unverified sender triggers another attempt.
                     let _ = self
                         .membership_commands
                         .try_send(MembershipCommand::StartHandshake(from));
@@ -240,8 +243,8 @@ impl Driver {
         true
     }
 
-    /// Sends the datagrams that the core has ready, and returns whether more may be. `weir_core::gossip` decides their content
-    /// and timing.
+    /// Sends a batch of the datagrams that the replication core has ready. Returns whether more datagrams may be waiting.
+    /// `weir_core::gossip` decides their content and timing.
     async fn send_datagram_batch(&mut self) -> bool {
         for _ in 0..SEND_BATCH_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {

@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// Decides when a node may take traffic: once it has caught up with its peers, or no peer has responded. Otherwise a new node
-/// would admit requests for keys that the cluster has already exhausted.
+/// Decides when a starting node may take traffic. The node is ready once it has caught up with its peers, or once the wait for
+/// a peer has timed out. Without this wait, a new node would admit requests for keys that have already reached their limit in
+/// the cluster.
 pub(crate) struct Readiness {
     ready: watch::Sender<bool>,
     /// Whether discovery shows that there is no peer to wait for.
     is_alone: bool,
     /// Whether the DNS answers still omit this node.
     is_missing_from_dns: bool,
-    /// The last time at which DNS did not list this node. The wait for a peer starts then, because the first answer that lists
-    /// the node also names its peers, which have yet to be contacted.
+    /// The last time at which DNS did not list this node. The wait for a peer is measured from this time. The first answer that
+    /// lists this node also lists its peers, and the node needs time to contact them.
     last_missing_from_dns_at: Duration,
     /// The time that a starting node waits for a peer.
     peer_wait_timeout: Duration,
@@ -21,8 +22,8 @@ pub(crate) struct Readiness {
     has_ever_had_peers: bool,
 }
 
-/// The multiple of `peer_wait_timeout` that a node waits for a peer while DNS does not list it. Pods that start together are listed
-/// soon, but caches delay the answer. The wait must be finite, because DNS may list only ready pods.
+/// The factor by which `peer_wait_timeout` is multiplied while DNS does not list this node. Pods that start together are listed
+/// soon, but DNS caches delay the answer. The wait must be finite, because DNS may list only ready pods.
 const MISSING_DNS_WAIT_FACTOR: u32 = 4;
 
 impl Readiness {
@@ -61,8 +62,10 @@ impl Readiness {
     }
 
     /// Evaluates readiness at the monotonic time `now`, and returns whether the node has just become ready. Once ready, a node
-    /// stays ready. While a peer is alive, there is no timeout here and `is_caught_up` decides: syncing a million counts takes
-    /// time, and unavailable counts are not waited for.
+    /// stays ready.
+    ///
+    /// While a peer is alive, only `is_caught_up` decides. No timeout applies, because syncing a million counts takes time, and
+    /// `is_caught_up` does not wait for counts that are unavailable.
     pub(crate) fn update(&mut self, now: Duration, is_caught_up: impl FnOnce() -> bool) -> bool {
         if *self.ready.borrow() {
             return false;
@@ -78,7 +81,7 @@ impl Readiness {
         is_ready
     }
 
-    /// Returns the time since the start after which a node without peers becomes ready on its own.
+    /// Returns the deadline, measured from startup, at which a node without peers stops waiting and becomes ready.
     fn peer_wait_deadline(&self) -> Duration {
         let longest = self.peer_wait_timeout.saturating_mul(MISSING_DNS_WAIT_FACTOR);
         if self.is_missing_from_dns {
@@ -117,7 +120,7 @@ mod tests {
         assert!(update_and_check_ready(&mut is_alone, &seen, Duration::ZERO, true));
         let (mut seeded, seen) = test_readiness(false);
         let before = PEER_WAIT_TIMEOUT - Duration::from_millis(1);
-        // Without a peer the core has nothing to catch up with, and says so.
+        // Without a peer, the replication core always reports that it has caught up. That must not make the node ready.
         assert!(!update_and_check_ready(&mut seeded, &seen, before, true));
         assert!(update_and_check_ready(
             &mut seeded,
@@ -188,7 +191,7 @@ mod tests {
         let (mut node, seen) = test_readiness(true);
         node.set_has_peers(true);
         node.set_has_peers(false);
-        // What names show is outdated: somebody was there.
+        // The node has had a peer, so the DNS answer that lists only this node is outdated.
         assert!(!update_and_check_ready(
             &mut node,
             &seen,

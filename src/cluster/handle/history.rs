@@ -15,7 +15,7 @@ use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
-/// The counter table and replication overflows that can make a usage report undercount.
+/// The kinds of overflow, in the counter table or in replication, that can make a usage report undercount.
 const UNDERCOUNT_CAUSES: [CapacityLoss; 5] = [
     CapacityLoss::CounterEvicted,
     CapacityLoss::CounterRejected,
@@ -32,8 +32,10 @@ impl ClusterHandle {
             .set_usage_meters(meters, wall_clock());
     }
 
-    /// Merges the histories of the peers, and publishes the result. Waits for the counts of the live peers if their histories
-    /// add anything, or if `for_report` is set. Returns the peers whose counts did not arrive.
+    /// Merges the coverage histories of the peers into this node's history, and publishes the result.
+    ///
+    /// Waits for the counts of the live peers if `for_report` is set, or if those counts would change this node's history.
+    /// Returns the peers whose counts did not arrive.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -79,7 +81,7 @@ impl ClusterHandle {
         let text = {
             let mut history = self.lock_coverage_history();
             merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());
-            // A cluster without reports gossips no details.
+            // If no usage reports are configured, publish an empty history.
             match history.meters.is_empty() {
                 true => CoverageHistory::default().to_text(),
                 false => history.to_text(),
@@ -91,7 +93,7 @@ impl ClusterHandle {
         Ok(missing.into_iter().map(|it| it.0.clone()).collect())
     }
 
-    /// Returns the reasons for which the report of `meter` may lack hits of `window`.
+    /// Returns the reasons why the usage report for `meter` may be missing hits in `window`.
     #[must_use]
     pub fn usage_gap_reasons(&self, meter: &str, window: Window) -> Vec<String> {
         self.lock_coverage_history().usage_gap_reasons(meter, window)

@@ -1,4 +1,5 @@
-//! The commands and the published state through which other threads use the gossip thread. `history` adds those for usage reports.
+//! The interface through which other threads send commands to the gossip thread and read its published state. The `history`
+//! submodule adds the methods for usage reports.
 
 mod history;
 
@@ -114,7 +115,7 @@ impl ClusterHandle {
         self.view.borrow().members.clone()
     }
 
-    /// Returns the number of nodes that share the limits, which divides the threshold for urgent updates.
+    /// Returns the number of nodes that share the limits. The threshold for urgent updates is divided by this number.
     #[must_use]
     pub fn replicas(&self) -> u32 {
         self.view.borrow().replicas
@@ -153,7 +154,8 @@ impl ClusterHandle {
         self.set_limits_until(rule, windows, None).await
     }
 
-    /// Like [`ClusterHandle::set_limits`], but the nodes that are running at `until` then remove the override.
+    /// Like [`ClusterHandle::set_limits`], but the override expires at `until`. The nodes that are running at that time remove
+    /// it.
     ///
     /// # Errors
     /// Those of [`ClusterHandle::set_limits`].
@@ -210,7 +212,8 @@ impl ClusterHandle {
             .await
     }
 
-    /// Returns the reasons for not being ready that each live node has published. Nodes of the first release publish none.
+    /// Returns, for each live node, the published reasons why it is not ready. Nodes that run Weir's first release publish no
+    /// reasons.
     #[must_use]
     pub fn missing(&self) -> BTreeMap<ReplicaId, Vec<String>> {
         self.view.borrow().lacking.clone()
@@ -237,8 +240,8 @@ impl ClusterHandle {
         *self.ready.borrow()
     }
 
-    /// Returns whether a newer process with this node's ID is alive. Peers then count that process as the member instead of
-    /// this one.
+    /// Returns whether a newer process with this node's ID is alive. If so, peers treat the newer process as the cluster
+    /// member, instead of this process.
     #[must_use]
     pub fn superseded(&self) -> bool {
         self.view.borrow().superseded
@@ -291,7 +294,7 @@ impl ClusterHandle {
             .await
     }
 
-    /// Returns the live peers whose version ignores runtime limits and bans of single clients.
+    /// Returns the live peers whose Weir version does not support per-client runtime limits and bans.
     #[doc(hidden)]
     #[must_use]
     pub fn peers_without_client_sync(&self) -> Vec<ReplicaId> {
@@ -300,7 +303,7 @@ impl ClusterHandle {
         peers.filter(|replica| older.contains(replica)).cloned().collect()
     }
 
-    /// Writes the unsaved limits and bans of single clients to disk, if this node has snapshots.
+    /// Writes the unsaved per-client limits and bans to disk, if snapshots are enabled on this node.
     ///
     /// # Errors
     /// The write failed.
@@ -343,9 +346,11 @@ impl ClusterHandle {
             .await
     }
 
-    /// Removes `node` from the roster permanently, assuming that its process has stopped. It gets no share of windows that
-    /// start more than the tolerated clock skew from now. Returns its removed replicas. If it is actually running behind a
-    /// partition, the cluster may admit up to one extra limit.
+    /// Removes `node` from the roster permanently, and returns the replicas that were removed. The node gets no share of
+    /// windows that start later than now plus the tolerated clock skew.
+    ///
+    /// The node's process must have stopped. If the process is still running behind a partition, the cluster may admit up to
+    /// twice the limit.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`] and [`ClusterError::NotForgotten`]; nothing changed.

@@ -1,7 +1,8 @@
-//! Tracks the periods in which a node's counts may lack hits (docs/internals/adr/0069). Pure; `handle::history` updates it.
+//! Tracks the periods in which a node's counts may be missing hits (docs/internals/adr/0069). This module does no I/O;
+//! `handle::history` updates the history.
 //!
-//! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence
-//! of completeness is merged only together with the counts that it describes.
+//! A history is a CRDT that is gossiped and stored together with the counts. A record that hits were lost is merged from any
+//! node. A record that a period is complete is merged only after the counts of that period have arrived.
 
 #[cfg(test)]
 mod tests;
@@ -14,17 +15,22 @@ use serde::{Deserialize, Serialize};
 use weir_core::replica::ReplicaId;
 use weir_core::{UnixMillis, Window};
 
-/// The maximum size of a serialized history that is parsed. The bounds below keep a history smaller.
+/// The maximum size of a serialized history that the parser accepts. The other bounds in this module keep a valid history below
+/// this size.
 pub(crate) const HISTORY_BYTES_MAX: usize = 56 << 10;
-/// The maximum number of reported windows over all rules. The reports of further windows are marked incomplete.
+/// The maximum number of rule windows with usage reports, across all rules. Reports for any further windows are marked
+/// incomplete.
 const REPORTED_WINDOWS_MAX: usize = 400;
-/// The maximum numbers of retained intervals and runs. Dropping one can only mark more reports as incomplete.
+/// The maximum numbers of covered intervals and of process runs that a history retains. Dropping an entry is safe, because it
+/// can only cause more reports to be marked incomplete.
 const COVERED_INTERVALS_MAX: usize = 32;
 const RUNS_WITH_GAPS_MAX: usize = 64;
 const COMPLETE_RUNS_MAX: usize = 128;
-/// The maximum age of a snapshot whose history is continued. An older one may be a backup, or other nodes may have run since.
+/// The maximum age of a snapshot whose history a restarted node continues without a gap. An older snapshot may be a backup, or
+/// other nodes may have run since it was written.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
-/// How long before its last frame a node may have counted hits that it never sent: the longest `sync.tick`, plus repair.
+/// The period before a node's last frame in which the node may have counted hits without sending them. It is the longest
+/// `sync.tick`, plus time for anti-entropy repair.
 const UNSENT_HITS_MARGIN: Duration = Duration::from_secs(15);
 const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 
@@ -34,8 +40,8 @@ const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 pub(crate) struct CoverageHistory {
     /// The intervals whose counts have reached this node, sorted and disjoint. In memory, the last one has no end.
     covered: Vec<(UnixMillis, UnixMillis)>,
-    /// The rule windows that have usage reports on this node. Each maps to the last time at which some gateway had no report
-    /// for it.
+    /// The rule windows that have usage reports on this node. Each value is the last time at which any gateway ran without a
+    /// report for that window.
     pub(crate) meters: BTreeMap<String, UnixMillis>,
     /// The processes that have disappeared, by replica ID.
     runs: BTreeMap<String, ProcessRun>,
@@ -46,7 +52,7 @@ pub(crate) struct CoverageHistory {
     /// The end of the history restored from disk. Cleared when `meters` is first set.
     #[serde(skip)]
     restored_until: Option<UnixMillis>,
-    /// The number of times that this process dropped counts for lack of capacity, as far as `evicted_at` already reflects them.
+    /// The number of times that this process dropped counts for lack of capacity, as of the last update of `evicted_at`.
     #[serde(skip)]
     losses: u64,
 }
@@ -72,8 +78,10 @@ impl CoverageHistory {
         Self::default().resume_after_restart(None, false, now)
     }
 
-    /// Continues a history from disk. The restored counts may be complete only up to `valid_until`. If the files are not
-    /// intact, other processes may have run since.
+    /// Continues a history that was loaded from disk.
+    ///
+    /// If `valid_until` is set, the restored counts are complete at most up to that time. If `is_intact` is false, other
+    /// processes may have run since the history was saved.
     pub(crate) fn resume_after_restart(
         mut self,
         valid_until: Option<UnixMillis>,
@@ -83,7 +91,7 @@ impl CoverageHistory {
         let saved_at = self.covered.last().map(|last| last.1).unwrap_or_default();
         let is_recent = (saved_at..=saved_at.plus(SNAPSHOT_AGE_MAX)).contains(&now);
         if is_intact && is_recent && valid_until.is_none() {
-            // No hits are missing if the final counts of all processes that were live arrive later.
+            // The downtime leaves no gap, provided that the final counts of the previously live processes arrive later.
             self.covered.push((saved_at, FOREVER));
             for run in self.runs.values_mut().filter(|run| run.end == FOREVER) {
                 run.end = now.max(run.held.plus(Duration::from_millis(1)));
@@ -124,7 +132,7 @@ impl CoverageHistory {
         history.flatten().unwrap_or_default()
     }
 
-    /// Sets the windows that this node reports from `now` on.
+    /// Sets the rule windows for which this node produces usage reports from `now` on.
     pub(crate) fn set_usage_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
         let unreported_at = self.restored_until.take().unwrap_or(now);
         let known = std::mem::take(&mut self.meters);
@@ -137,7 +145,7 @@ impl CoverageHistory {
     /// Records the `total` number of times that this node has dropped counts for lack of capacity.
     pub(crate) fn record_capacity_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
-            // Rounded up, because each change is gossiped.
+            // Round the time up so that it changes rarely, because every change is gossiped.
             self.evicted_at = self.evicted_at.max(UnixMillis(now.0.next_multiple_of(10_000)));
         }
     }
@@ -167,7 +175,7 @@ impl CoverageHistory {
         }
     }
 
-    /// Merges the evidence of losses in the history of a peer.
+    /// Merges a peer's records of lost hits from its history `other`.
     pub(crate) fn merge_lost_counts(&mut self, other: &Self, now: UnixMillis) {
         for (meter, at) in &mut self.meters {
             *at = other.meters.get(meter).copied().unwrap_or(now).max(*at);
@@ -179,7 +187,7 @@ impl CoverageHistory {
         self.unflushed_at = self.unflushed_at.max(other.unflushed_at);
     }
 
-    /// Merges the evidence of completeness in the history of a peer. This node must already have the counts of that peer.
+    /// Merges the periods that a peer's history `other` marks as complete. This node must already have the counts of that peer.
     pub(crate) fn merge_coverage(&mut self, other: &Self) {
         self.covered.extend(&other.covered);
         for (replica, run) in &other.runs {
@@ -192,7 +200,7 @@ impl CoverageHistory {
         (run.held, run.end) = (run.held.max(other.held), run.end.max(other.end));
     }
 
-    /// Joins overlapping intervals, and applies the bounds.
+    /// Joins overlapping intervals, and drops the entries that exceed the size limits of a history.
     pub(crate) fn compact(&mut self, now: UnixMillis) {
         self.covered.retain(|(start, end)| start < end);
         self.covered.sort_unstable();
@@ -212,13 +220,13 @@ impl CoverageHistory {
             self.unflushed_at = self.unflushed_at.max(run.end);
         }
         lost.truncate(RUNS_WITH_GAPS_MAX);
-        // Runs without a gap are only needed to complete the snapshots that list them as live.
+        // A run without a gap is needed only by a node that restores a snapshot in which that process is still live.
         settled.retain(|(_, run)| now.since(run.end) < 2 * SNAPSHOT_AGE_MAX);
         settled.truncate(COMPLETE_RUNS_MAX);
         self.runs.extend(lost.into_iter().chain(settled));
     }
 
-    /// Returns the reasons for which the report of `meter` may lack hits of `window`.
+    /// Returns the reasons why the usage report for `meter` may be missing hits in `window`.
     pub(crate) fn usage_gap_reasons(&self, meter: &str, window: Window) -> Vec<String> {
         let (mut gaps, mut known_until) = (Vec::new(), UnixMillis(0));
         for &(start, end) in &self.covered {

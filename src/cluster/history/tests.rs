@@ -33,7 +33,7 @@ fn resumed_history(saved: &CoverageHistory, now: u64) -> CoverageHistory {
     )
 }
 
-/// Returns the final snapshot of `me`, which has the `live` peers.
+/// Returns the history that the node `me` stores in its final snapshot. `live` lists its live peers.
 fn final_snapshot(
     history: &CoverageHistory,
     me: &ReplicaId,
@@ -54,7 +54,7 @@ fn merge(history: &mut CoverageHistory, other: &CoverageHistory, now: u64) {
     history.compact(time_at_minute(now));
 }
 
-/// Returns those of the first six hours that have a gap.
+/// Returns the hours, among the first six, for which `history` reports a gap.
 fn hours_with_gaps(history: &CoverageHistory) -> Vec<u64> {
     let window = |hour: u64| Window {
         start: time_at_minute(hour * 60),

@@ -8,7 +8,7 @@ use weir_core::membership::{Attributes, Presence};
 
 /// Key of the newest sync mode, in the format of [`ModeAnnouncement`](weir_core::membership::ModeAnnouncement).
 pub(crate) const MODE_KEY: &str = "mode";
-/// Key of whether the node is staying, leaving or has left.
+/// The key whose value says whether the node is staying, is leaving or has left.
 pub(crate) const PRESENCE_KEY: &str = "leaving";
 
 /// Keys of the roster record and the handoff record.
@@ -24,7 +24,8 @@ pub(crate) const READINESS_KEY: &str = "ready";
 pub(crate) const PROBLEMS_KEY: &str = "troubles";
 pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 
-/// Key that is present if a node's datagrams have sequence numbers, which the first release lacks. The value is ignored.
+/// A marker key that is present if the node's datagrams have sequence numbers. Weir's first release sends no sequence numbers.
+/// The value is ignored.
 pub(crate) const HAS_SEQUENCE_NUMBERS_KEY: &str = "numbered";
 
 /// Key that is present if a node replicates per-client records. The value is ignored.
@@ -33,7 +34,8 @@ pub(crate) const SUPPORTS_CLIENT_SYNC_KEY: &str = "clients";
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
 pub(crate) const CREDENTIALS_DIGEST_KEY: &str = "credentials";
 
-/// Key of a gateway's [`History`](crate::history::History). Empty until it has its rules and counts, and absent up to 0.4.0.
+/// The key of a gateway's [`CoverageHistory`](crate::history::CoverageHistory). The value is empty until the gateway has its
+/// rules and counts. Versions up to 0.4.0 do not publish this key.
 pub(crate) const COVERAGE_HISTORY_KEY: &str = "history";
 
 pub(crate) const VERSION_KEY: &str = "version";
@@ -71,8 +73,8 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     present.collect()
 }
 
-/// Decodes attributes, except for the records, which [`super::record_cache`] parses. A missing or invalid value counts as not
-/// published.
+/// Decodes a node's attributes from its chitchat key-values. A missing or invalid value is treated as not published. Roster,
+/// handoff and limit records are parsed by [`super::record_cache`] instead.
 pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Attributes {
     let text = |key| {
         let short = value(key).filter(|text| text.len() <= VALUE_BYTES_MAX);

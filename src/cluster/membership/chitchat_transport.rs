@@ -32,7 +32,7 @@ const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
 /// The sender's address and the bytes of a received membership message.
 pub(crate) type InboxMessage = (SocketAddr, Vec<u8>);
 
-/// The shared chitchat state. It is set later, because chitchat is created after its socket.
+/// The shared chitchat state. The cell starts empty, because the socket must be created before chitchat.
 type ChitchatCell = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
 
 /// The chitchat transport, whose single socket can be opened once.
@@ -68,7 +68,7 @@ impl GossipTransport {
         }
     }
 
-    /// Bounds the member list of `chitchat`. Until this is called, incoming messages are dropped.
+    /// Starts enforcing the size limit on the member list of `chitchat`. Until this is called, incoming messages are dropped.
     pub(crate) fn enable_member_limit(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
         self.chitchat.get_or_init(|| chitchat);
     }
@@ -136,7 +136,7 @@ impl Socket for GossipSocket {
                 anyhow::bail!("the gossip thread has stopped receiving");
             };
             if bytes == EMPTY_ACK {
-                // Older versions still send these.
+                // Ignore empty ACKs, which older versions still send.
                 continue;
             }
             if let Some(message) = self.decode_message(&mut bytes) {

@@ -1,9 +1,10 @@
-//! Skips redundant membership handshakes.
+//! Skips redundant membership handshakes. This module does no I/O.
 //!
-//! Pure. A handshake synchronizes both sides, regardless of which one starts it. Every node starts one with a few peers in each
-//! round, so half of them repeat a recent handshake in the other direction. When no state has changed for a while, handshakes
-//! only carry heartbeats, for which two per second are enough (docs/internals/adr/0032). An unanswered handshake is retried in
-//! the next round.
+//! A handshake synchronizes both nodes, regardless of which node starts it. In each round, every node starts handshakes with a
+//! few peers, so half of the handshakes repeat a recent one in the opposite direction.
+//!
+//! When no state has changed for a while, handshakes carry only heartbeats, and two handshakes per second are enough
+//! (docs/internals/adr/0032). An unanswered handshake is retried in the next round.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -46,7 +47,7 @@ pub(crate) struct HandshakeFilter {
     peers: HashMap<SocketAddr, LastHandshake>,
 }
 
-/// The times at which a peer last took part in a handshake, and last started one.
+/// The time of the last handshake with a peer, and the time of the last handshake that the peer started.
 #[derive(Debug, Default)]
 struct LastHandshake {
     seen_at: Duration,
@@ -85,7 +86,7 @@ impl HandshakeFilter {
         let is_idle = age(self.state_changed_at.max(bypassed_at)) >= self.gossip_interval * ROUNDS_UNTIL_IDLE;
         let is_fresh = |last: &LastHandshake| {
             last.syn_received_at.is_some_and(|begun| age(begun) < self.gossip_interval)
-                // The last handshake will still be recent in the next round.
+                // An idle node skips this round if waiting for the next round stays within `IDLE_HANDSHAKE_INTERVAL`.
                 || is_idle && age(last.seen_at) + self.gossip_interval <= IDLE_HANDSHAKE_INTERVAL
         };
         age(bypassed_at) <= BYPASS_DURATION || !self.peers.get(&peer).is_some_and(is_fresh)

@@ -1,7 +1,8 @@
-//! Keeps the member list within one membership message.
+//! Keeps the member list small enough for one membership message. This module does no I/O.
 //!
-//! chitchat sends its whole digest in every handshake, and panics if that leaves no room in 65,507 bytes. It learns of
-//! members only from the digests of peers, so unknown members are removed from those once the list is full. Pure.
+//! chitchat sends its whole digest in every handshake, and panics if the digest fills the 65,507 bytes of a message. chitchat
+//! learns of new members only from the digests of peers. Once the member list is full, this module therefore removes unknown
+//! members from incoming digests.
 
 use chitchat::{ChitchatId, Deserializable, Serializable};
 
@@ -11,7 +12,7 @@ use crate::transport::fragment::MESSAGE_BYTES_MAX;
 const DIGEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1_024;
 /// The size of a digest entry without its ID: a heartbeat and two versions.
 const DIGEST_ENTRY_FIXED_BYTES: usize = 24;
-/// The magic number and protocol version of chitchat, which the message type follows.
+/// The first bytes of every chitchat message: the magic number and the protocol version. The message type comes next.
 const CHITCHAT_MESSAGE_PREFIX: [u8; 3] = [0x53, 0xb0, 0];
 const SYN_MESSAGE_TAG: u8 = 0;
 const SYN_ACK_MESSAGE_TAG: u8 = 1;
@@ -23,8 +24,9 @@ pub(crate) fn digest_size_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId
         .sum()
 }
 
-/// Removes from the digest in `message` the unknown members that do not fit, given the `used_bytes` of the known members.
-/// Returns the number removed, or `None` if the message is malformed.
+/// Removes unknown members from the digest in `message` if they would not fit in this node's member list. `used_bytes` is the
+/// digest size of the members that are already known. Returns the number of removed members, or `None` if the message is
+/// malformed.
 pub(crate) fn remove_excess_members(
     message: &mut Vec<u8>,
     used_bytes: usize,
@@ -66,7 +68,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// An address with which a member takes 87 bytes of a digest.
+    /// An IPv6 address. A test member with this address takes 87 bytes in a digest.
     const IPV6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 9);
 
     fn test_chitchat_id(address: SocketAddr, number: u16) -> ChitchatId {
@@ -74,7 +76,7 @@ pub(crate) mod tests {
         ChitchatId::new(name, 1, address)
     }
 
-    /// Returns the first message of a handshake of the cluster `weir`.
+    /// Encodes a SYN, the first message of a chitchat handshake, with the cluster ID `weir`.
     pub(crate) fn encode_test_syn(address: SocketAddr, members: Range<u16>) -> Vec<u8> {
         let mut message = [&CHITCHAT_MESSAGE_PREFIX[..], &[SYN_MESSAGE_TAG]].concat();
         (members.end - members.start).serialize(&mut message);

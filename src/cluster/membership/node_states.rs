@@ -34,11 +34,13 @@ pub(super) fn live_values<T>(
     value.collect()
 }
 
-/// Returns the history of each known gateway that has published one, or `None` if its version has none.
+/// Returns the published coverage history of each known gateway. The history is `None` for a gateway whose Weir version does
+/// not support histories.
 pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
         let history = state.get(attributes::COVERAGE_HISTORY_KEY);
-        // Only gateways have an admin address, and they publish it after the history.
+        // Only gateways publish an admin address, and they publish it after the history. A node with an admin address but no
+        // history is therefore an older gateway.
         let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| {
             !text.is_empty()
         });
@@ -82,7 +84,8 @@ fn read_member(
         replica,
         address: id.gossip_advertise_addr,
         is_live: live,
-        // Keys arrive in the order of publication, so a node whose version is known would have sent its sequencing key too.
+        // Keys arrive in the order of publication. Once a node's version key has arrived, its sequence number key has arrived
+        // too, if the node has one.
         lacks_sequence_numbers: state.get(attributes::VERSION_KEY).is_some()
             && state.get(attributes::HAS_SEQUENCE_NUMBERS_KEY).is_none(),
         attributes,

@@ -32,17 +32,20 @@ use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;
 
-/// How long chitchat retains a dead node; it gossips the node for the first half of that time. A node that learns of a dead
-/// node restarts the period, so if nodes restart more often than this, dead nodes are never removed: digests grow, and a node
-/// that has stopped gossiping one is repeatedly sent its whole state. [`MemberTable`] retains dead nodes longer, without
-/// gossiping them.
+/// How long chitchat retains a dead node. chitchat gossips the dead node for the first half of this time.
+///
+/// The time must be short, because it starts again on each node that learns of the dead node. If nodes restart more often than
+/// this, dead nodes are never removed and digests grow. A node that has stopped gossiping a dead node then also receives that
+/// node's whole state repeatedly.
+///
+/// [`MemberTable`] retains dead nodes longer, without gossiping them.
 const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
 /// The minimum number of gossip rounds without a heartbeat that failure detection tolerates.
 const MISSED_HEARTBEATS_MIN: u32 = 8;
-/// The number of samples that the initial heartbeat interval counts as in chitchat's failure detector.
+/// The weight of the initial heartbeat interval in chitchat's failure detector, as a number of samples.
 const INITIAL_HEARTBEAT_SAMPLE_COUNT: usize = 5;
-/// The minimum time without a heartbeat that failure detection tolerates. A throttled or paused process recovers within it.
-/// Declaring it dead would cost accuracy, while keeping a dead peer costs only a few datagrams.
+/// The minimum time without a heartbeat before a peer is declared dead. It is long enough for a throttled or paused process to
+/// recover. Declaring a live peer dead makes rate limits less accurate, while keeping a dead peer costs only a few datagrams.
 const FAILURE_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// The interval at which time-dependent state is refreshed.
 const VIEW_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -66,11 +69,13 @@ pub(crate) enum MembershipCommand {
     StartHandshake(SocketAddr),
     /// Publish a value under a key of [`attributes`], and gossip it immediately.
     PublishAttribute(&'static str, String),
-    /// Return the history of each known gateway that has published one, or `None` if its version has none.
+    /// Return the published coverage history of each known gateway. The history is `None` for a gateway whose Weir version does
+    /// not support histories.
     GetHistories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
     /// Announce that this node is about to leave.
     MarkLeaving(oneshot::Sender<()>),
-    /// Announce the departure, wait up to this long for a peer to receive it, and stop. Replies when done.
+    /// Announce this node's departure, wait up to the given duration for a peer to receive the announcement, and stop. Replies
+    /// when done.
     Depart(Duration, oneshot::Sender<()>),
 }
 
@@ -101,7 +106,7 @@ pub(crate) struct Membership {
     /// The round-robin counter that selects the next missing node to probe.
     missing_node_cursor: usize,
     state_changed: Arc<Notify>,
-    // Unsubscribe when dropped.
+    // Dropping these handles cancels the subscriptions to chitchat's key changes.
     _listeners: [ListenerHandle; 4],
 }
 
@@ -370,8 +375,8 @@ impl Membership {
         }
     }
 
-    /// Starts a handshake with one node that disappeared without leaving. chitchat may forget the nodes behind a partition
-    /// before it heals.
+    /// Starts a handshake with one of the nodes that disappeared without announcing a departure. This reconnects the cluster
+    /// after a partition, during which chitchat may have forgotten the unreachable nodes.
     fn probe_missing_node(&mut self) {
         let missing: Vec<SocketAddr> = self.channels.view.borrow().missing().collect();
         self.missing_node_cursor = self.missing_node_cursor.wrapping_add(1);
@@ -433,8 +438,8 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
         // Discovery provides the addresses, because chitchat resolves names only once a minute, and forgets them on failure.
         seed_nodes: Vec::new(),
         failure_detector_config: FailureDetectorConfig {
-            // A node is declared dead after twice the mean of `silence` and its recent heartbeat interval. A multiple of that
-            // interval alone would be five times as long in an idle cluster.
+            // With this threshold, the failure timeout is `silence` plus the peer's recent heartbeat interval (twice the mean
+            // of the two). A timeout based only on the heartbeat interval would be five times as long in an idle cluster.
             phi_threshold: 2.0,
             initial_interval: silence,
             sampling_window_size: INITIAL_HEARTBEAT_SAMPLE_COUNT,

@@ -1,12 +1,12 @@
-//! The files next to a snapshot that hold the records of single clients. Versions that do not know them ignore them.
+//! Stores per-client records in two files next to the snapshot. Older Weir versions ignore these files.
 //!
-//! `.clients` has all records as of the last snapshot. `.changes` has the limits and bans that changed since, so that confirming
-//! a change does not rewrite the names of all clients. Both have this format:
+//! `.clients` has all records as of the last snapshot. `.changes` has the limits and bans that changed since then, so that
+//! saving one change does not rewrite the names of all clients. Both files have this format:
 //!
 //! ```text
 //! "weir clients 1\n"
 //! batches, each:   u32 length, u8 stream, records as in gossip
-//! end:             u32 0, HMAC-SHA256 of all before
+//! end:             u32 0, HMAC-SHA256 of all preceding bytes
 //! ```
 
 use std::fs::File;
@@ -22,10 +22,10 @@ use super::{SnapshotError, SnapshotStore, format};
 const CLIENTS_FILE_SUFFIX: &str = ".clients";
 const CHANGES_FILE_SUFFIX: &str = ".changes";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
-/// The maximum size of a batch that is read: twice the size of those that are written.
+/// The maximum batch size that the reader accepts. It is twice the size of the batches that the writer produces.
 const BATCH_BYTES_MAX: usize = 32 << 10;
-/// The maximum number of changes in `.changes`, about 100 kB. Beyond it `.clients` is rewritten, which bounds the cost of a
-/// change.
+/// The maximum number of changes in the `.changes` file (about 100 kB). With more changes, the `.clients` file is rewritten
+/// instead. This bounds the cost of saving one change.
 const CHANGES_PER_FILE_MAX: u64 = 1_000;
 
 /// The [`override_versions`](weir_core::clients::Clients::override_versions) that are on disk.
@@ -61,15 +61,15 @@ impl SnapshotStore {
         Ok(())
     }
 
-    /// Merges the records in the files. Blocks.
+    /// Reads the per-client records from disk, and merges them into `limiter`. Blocks.
     pub(crate) fn restore_client_overrides(&self, limiter: &Limiter, now: UnixMillis) {
         for suffix in [CLIENTS_FILE_SUFFIX, CHANGES_FILE_SUFFIX] {
             self.load(suffix, |file| restore_overrides_from_file(file, limiter, now));
         }
     }
 
-    /// Replaces the file with `suffix` by the records that are newer than the versions in `after`. Removes it if there are
-    /// none.
+    /// Rewrites the file with `suffix` so that it holds the records that are newer than the versions in `after`. Removes the
+    /// file if there are no such records.
     fn write_override_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
         let target = self.file.with_suffix(suffix);
         let mut draft: Option<SignedFile> = None;

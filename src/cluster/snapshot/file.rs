@@ -52,7 +52,8 @@ pub struct WriteSummary {
 }
 
 impl SnapshotFile {
-    /// Describes the snapshot at `path` of `node`, in the cluster with `identity_key`.
+    /// Creates a handle for the snapshot file of `node` at `path`. The checksum key is derived from the cluster's
+    /// `identity_key`.
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
         Self {
@@ -123,14 +124,14 @@ impl SnapshotFile {
         })
     }
 
-    /// Returns the file whose path is this one plus `suffix`.
+    /// Returns a handle for the file whose path is this file's path followed by `suffix`.
     pub(super) fn with_suffix(&self, suffix: &str) -> Self {
         let mut sibling = self.clone();
         sibling.path.as_mut_os_string().push(suffix);
         sibling
     }
 
-    /// Returns the existing files whose names begin with the name of this one, sorted.
+    /// Returns the existing files whose names begin with this file's name, sorted.
     pub(super) fn related_files(&self) -> Vec<Self> {
         let start = self.path.file_name().unwrap_or_default().to_string_lossy();
         let directory = fs::read_dir(parent_dir(&self.path));
@@ -283,7 +284,7 @@ mod tests {
         assert_eq!(write(1, 200).commit().unwrap().rows, 200);
         let mode = fs::metadata(place(1).path()).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        // One that was cut short by a crash is in nobody's way.
+        // A write that a crash interrupted affects neither the previous snapshot nor the next write.
         drop(write(2, 100));
         assert_eq!(place(1).open().unwrap().unwrap().head().written_at, UnixMillis(1));
         write(3, 0).commit().unwrap();

@@ -214,7 +214,7 @@ pub(super) mod tests {
         end: UnixMillis(1_767_657_600_000),
     };
 
-    /// Returns rows of the maximum size. Every third one has no subject, so only the writer knows it.
+    /// Returns `count` rows of the maximum size. Every third row has no subject, like a row that was never sent to a peer.
     pub(in crate::snapshot) fn sample_rows(count: u64) -> Vec<DeltaRow> {
         let row = |n: u64| DeltaRow {
             version: 0,

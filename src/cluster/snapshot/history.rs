@@ -1,4 +1,4 @@
-//! The file next to a snapshot that holds its [`CoverageHistory`]. Versions that do not know it ignore it.
+//! Stores the [`CoverageHistory`] of a snapshot in a file next to the snapshot. Older Weir versions ignore this file.
 //!
 //! ```text
 //! "weir history 1\n"   written_at of the snapshot: u64 ms   u32 length, JSON   HMAC-SHA256 of all before
@@ -17,8 +17,10 @@ const HISTORY_SUFFIX: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";
 
 impl SnapshotStore {
-    /// Returns the history with which `me` continues from the snapshot written at `snapshot_at` (zero if there is none).
-    /// Records this start before any request is counted, so that the next start can detect a crash. Blocks.
+    /// Loads the coverage history from disk, and returns it for the new replica `me` to continue. `snapshot_at` is the write
+    /// time of the restored snapshot, or zero if there is no snapshot.
+    ///
+    /// Also records this start on disk before any request is counted, so that the next start can detect a crash. Blocks.
     pub(crate) fn resume_history(
         &self,
         me: &ReplicaId,
@@ -26,7 +28,7 @@ impl SnapshotStore {
         now: UnixMillis,
     ) -> CoverageHistory {
         let (saved_with, saved) = self.load(HISTORY_SUFFIX, read_history).unwrap_or_default();
-        // If they differ, another version has run, or one of the files is from a backup.
+        // If the two times differ, another Weir version wrote the snapshot, or one of the files is from a backup.
         let is_matching = saved_with == snapshot_at;
         let valid_until = (!is_matching).then(|| saved_with.min(snapshot_at));
         let mut history =
@@ -36,7 +38,8 @@ impl SnapshotStore {
         let started = history.for_snapshot([(me, now)], now);
         if let Err(error) = self.write_history(&started, snapshot_at) {
             self.record_write_result(Some(error.to_string()));
-            // The previous start may have failed in the same way. A full disk still allows the removal.
+            // The previous process may also have failed to record its start, so the saved history is unreliable. Remove the
+            // file, which works even on a full disk.
             history = saved.resume_after_restart(valid_until, false, now);
             if self.check_writable().is_ok() {
                 let _ = fs::remove_file(self.file.with_suffix(HISTORY_SUFFIX).path());

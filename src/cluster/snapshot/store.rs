@@ -1,7 +1,7 @@
-//! Loads the files of a node's snapshot, quarantines those that it cannot load, and reports failures.
+//! Loads the files of a node's snapshot, quarantines the files that cannot be loaded, and reports failures.
 //!
-//! A file that cannot be loaded is renamed before its path is written again. If a later start can load such a file, and has no
-//! other, it restores that file.
+//! To quarantine a file, the store renames it before writing to its path again. A later start restores a quarantined file if
+//! that file has become readable and no regular file can be loaded.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,7 +20,7 @@ use super::file::SnapshotFile;
 
 /// The suffix of a quarantined file. A timestamp follows it.
 const UNREADABLE_SUFFIX: &str = ".unreadable-";
-/// A write that takes longer is reported as failing. The largest file takes half of this.
+/// The time after which a snapshot write is reported as failing. Writing the largest possible file takes half of this time.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The snapshot files of one node, and their load and write errors.
@@ -44,7 +44,7 @@ struct StoreState {
 struct UnreadableFile {
     path: PathBuf,
     error: String,
-    /// Whether the file could not be renamed, so that a write would destroy it.
+    /// Whether the unreadable file could not be renamed. If so, writing a new snapshot would overwrite it.
     has_rename_failed: bool,
 }
 
@@ -97,7 +97,8 @@ impl SnapshotStore {
         renamed
     }
 
-    /// Fails if a write would destroy a file. Forgets the unreadable files that the operator has removed. Blocks.
+    /// Returns an error if a write would overwrite a file that could not be loaded. Also stops tracking the unreadable files
+    /// that the operator has removed. Blocks.
     pub(super) fn check_writable(&self) -> io::Result<()> {
         let mut files = self.lock_state().unreadable_files.clone();
         files.retain(|file| !matches!(file.path.try_exists(), Ok(false)));
@@ -201,7 +202,8 @@ mod tests {
     #[test]
     fn a_file_that_cannot_be_renamed_is_not_overwritten() {
         let folder = tempfile::tempdir().unwrap();
-        // There is room for the suffix of a draft, but not for a longer one.
+        // With this name length, the temporary file's suffix fits within the file name limit, but the longer quarantine suffix
+        // does not.
         let path = folder.path().join("x".repeat(245));
         fs::write(&path, "damaged").unwrap();
         let store = new_store(&path, 1);

@@ -74,10 +74,11 @@ impl SnapshotWriter {
         let _ = self.write_and_record_result(now, false).await;
     }
 
-    /// Like [`SnapshotWriter::write_logging_errors`], but returns the error. `is_last` rejects all later writes; the node must have stopped
-    /// counting.
+    /// Like [`SnapshotWriter::write_logging_errors`], but returns the error. If `is_last` is set, all later writes are
+    /// rejected, and the node must already have stopped counting.
     ///
-    /// Do not cancel it and write again, because its threads may still use the temporary files.
+    /// Do not start another write after cancelling this future, because its blocking threads may still be using the temporary
+    /// files.
     ///
     /// # Errors
     /// The snapshot was not written, or lacks counters.
@@ -111,7 +112,7 @@ impl SnapshotWriter {
     }
 
     async fn write_files(&self, now: UnixMillis, is_last: bool) -> Result<WriteSummary, SnapshotError> {
-        // Read the history first, so that it claims no count that the rows lack.
+        // Read the history before the rows, so that the history cannot mark counts as complete that are missing from the rows.
         let history = self.cluster.history_for_snapshot(is_last, now);
         let head = SnapshotHeader {
             written_at: now,
@@ -157,7 +158,7 @@ impl SnapshotWriter {
 /// The files of counts that are being written.
 struct SnapshotDrafts {
     all_windows: SnapshotDraft,
-    /// The copy of ended windows, created for the first row of such a window.
+    /// The file with a copy of the counts of ended windows. It is created when the first row of an ended window is added.
     ended_windows: Option<SnapshotDraft>,
     ended_windows_file: SnapshotFile,
     now: UnixMillis,
@@ -175,7 +176,8 @@ impl SnapshotDrafts {
     }
 
     fn add_rows(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
-        // The next process takes over a row without a subject, so an old copy of it could be counted twice.
+        // Do not copy rows without a subject (an owning replica). The next process adopts such rows as its own, so an old copy
+        // could be counted twice.
         let is_ended = |row: &&DeltaRow| row.key.window.end <= self.now && row.subject.is_some();
         let ended: Vec<_> = rows.iter().filter(is_ended).cloned().collect();
         if !ended.is_empty() {

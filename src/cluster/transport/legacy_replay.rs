@@ -1,9 +1,11 @@
-//! Replay protection for nodes of the first release, whose encrypted datagrams have no sequence number.
+//! Replay protection for peers that run Weir's first release, whose encrypted datagrams have no sequence number. This module
+//! does no I/O.
 //!
-//! Pure. Such a datagram does not show when it was created, so a replay looks like a fresh datagram. However, a membership
-//! message that contains the ID of this incarnation was created after the incarnation started. All replies to this node's
-//! handshakes contain that ID, so any other message is dropped and triggers a handshake with its sender. Replication frames do
-//! not identify their receiver, and are accepted while a node of the first release is a live member.
+//! Without a sequence number, a replay looks like a fresh datagram. However, a membership message that contains the ID of this
+//! node's current incarnation must have been created after this process started. All replies to this node's handshakes contain
+//! that ID. A message without the ID is dropped, and triggers a handshake with its sender.
+//!
+//! Replication frames do not identify their receiver. They are accepted as long as any live member runs the first release.
 
 use std::time::Duration;
 
@@ -13,7 +15,8 @@ use super::fragment::Reassembly;
 
 /// The size of an empty ACK, which is the most frequent message and does not need to trigger a handshake.
 const EMPTY_ACK_BYTES: usize = 5;
-/// The minimum time between triggered handshakes, which can be larger than the datagrams that trigger them.
+/// The minimum time between the handshakes that unverified datagrams trigger. The rate is limited because a handshake can be
+/// larger than the datagram that triggers it.
 const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Filters replays among the datagrams that have no sequence number.
@@ -24,7 +27,8 @@ pub(crate) struct LegacyReplayGuard {
     /// Whether any live member sends datagrams without sequence numbers.
     pub(crate) has_legacy_peers: bool,
     last_handshake_at: Option<Duration>,
-    /// Separate from the reassembly of sequenced datagrams, so that a replayed fragment cannot be added to their messages.
+    /// Reassembles the fragments that have no sequence number. They are kept apart from sequenced fragments, so that a replayed
+    /// fragment cannot become part of a sequenced message.
     pub(crate) reassembly: Reassembly,
 }
 
@@ -41,7 +45,8 @@ impl LegacyReplayGuard {
         }
     }
 
-    /// Returns whether `message` contains the ID of this incarnation, so that it cannot be older than this process.
+    /// Returns whether `message` contains the ID of this node's current incarnation. Such a message was created after this
+    /// process started.
     pub(crate) fn contains_local_id(&self, message: &[u8]) -> bool {
         let mut windows = message.windows(self.local_id.len());
         windows.any(|window| *window == *self.local_id)

@@ -1,13 +1,15 @@
-//! Replay protection: accepts only fresh datagrams, by their sequence numbers.
+//! Replay protection: uses sequence numbers to accept only fresh datagrams. This module does no I/O.
 //!
-//! Pure. An attacker can resend a recorded datagram after a restart of its receiver, which has lost its replay window, or of
-//! its sender, whose state has changed since. A receiver therefore challenges each new sender incarnation with a random nonce.
-//! Only a running node can respond, and the response states which of its sequence numbers are recent. The receiver accepts each
-//! of those once (as in RFC 4303, section 3.4.3). A response is valid for [`VERIFICATION_TTL`], and is renewed before it expires.
-//! Without a valid response, datagrams are buffered until one arrives.
+//! An attacker can resend a recorded datagram after either node has restarted. A restarted receiver has lost its replay window,
+//! and a restarted sender has different state. A receiver therefore challenges each new incarnation of a sender with a random
+//! nonce. Only a running node can respond, and the response states which of the sender's sequence numbers are recent. The
+//! receiver accepts each recent number once (as in RFC 4303, section 3.4.3).
+//!
+//! A response is valid for [`VERIFICATION_TTL`], and is renewed before it expires. Without a valid response, datagrams are
+//! buffered until a response arrives.
 //!
 //! The state of a sender can be dropped at any time, which only causes a new challenge. No datagram triggers more than one
-//! [`ReplayHandshake`], and all state is bounded, whatever the input.
+//! [`ReplayHandshake`], and all state is bounded for any input.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -17,13 +19,14 @@ use rand::RngCore;
 
 use crate::crypto::nonce::{DatagramId, IncarnationId};
 
-/// Sequence numbers younger than this count as recent, and those older than twice this never do. It exceeds any round trip,
-/// because a buffered datagram waits for one.
+/// The age below which a sequence number always counts as recent. A number that is more than twice as old never counts as
+/// recent. The value exceeds any round-trip time, because a buffered datagram waits one round trip for the challenge response.
 pub(crate) const RECENT_SEQUENCE_AGE: Duration = Duration::from_secs(1);
-/// How long a challenge response is valid. A replay of a datagram for another node can be accepted up to this age.
+/// How long a challenge response is valid. This is also the maximum age at which a replayed datagram that was addressed to
+/// another node can be accepted.
 pub(crate) const VERIFICATION_TTL: Duration = Duration::from_secs(20);
-/// The age of a response at which a new challenge is sent. With 100 peers that is ten challenges per second, and such peers
-/// exchange datagrams every few seconds.
+/// The age of a challenge response at which the sender is challenged again. With 100 peers, this causes ten challenges per
+/// second. In a cluster of that size, each pair of peers exchanges datagrams every few seconds.
 const REVERIFY_AFTER: Duration = Duration::from_secs(10);
 /// The maximum number of tracked sender incarnations, which is more than chitchat supports. Each takes 1 kB.
 const TRACKED_SENDERS_MAX: usize = 2_048;
@@ -45,14 +48,14 @@ const CHALLENGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct ReplayHandshake {
     /// The nonce of the challenge that this message responds to.
     response_nonce: u64,
-    /// In a response: the sender's sequence numbers up to this one may be old.
+    /// In a response, the highest sequence number of the sender that may be old. The receiver accepts only higher numbers.
     sequence_floor: u64,
     /// A nonce that the receiver must return in its response.
     challenge_nonce: u64,
 }
 
 impl ReplayHandshake {
-    /// The channel byte that [`fragment`](super::fragment) leaves free.
+    /// The channel byte that marks a replay handshake. The [`fragment`](super::fragment) module does not use this value.
     const CHANNEL: u8 = 3;
     const ENCODED_BYTES: usize = 25;
 
@@ -84,7 +87,8 @@ impl ReplayHandshake {
 /// The result of the replay check of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplayDecision {
-    /// Whether to process the datagram. If not, it is a replay or a handshake, or is buffered until its sender responds.
+    /// Whether to process the datagram now. False for a replay, for a handshake, and for a datagram that is buffered until its
+    /// sender responds to a challenge.
     pub(crate) is_accepted: bool,
     /// The handshake to send to the source address.
     pub(crate) reply: Option<ReplayHandshake>,
@@ -154,8 +158,10 @@ impl ReplayGuard {
         }
     }
 
-    /// Records that `sent` is this node's newest sequence number at `now`. Call it frequently, because responses report an
-    /// earlier value. Returns the numbers of datagrams rejected since the last call.
+    /// Records that `sent` is this node's newest sequence number at `now`. Returns the numbers of datagrams rejected since the
+    /// last call.
+    ///
+    /// Call this method frequently, because challenge responses report a sequence number that an earlier call recorded.
     pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> RejectCounts {
         self.sent_sequence.update(sent, now);
         let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_DATAGRAM_AGE_MAX;
@@ -180,7 +186,7 @@ impl ReplayGuard {
         rng: &mut impl RngCore,
     ) -> ReplayDecision {
         if stamp.incarnation == self.me {
-            // This node's own datagram, from a seed that points here or from an echo.
+            // This node sent the datagram itself. Either a seed address points to this node, or the datagram was echoed.
             return ReplayDecision::skip(None);
         }
         if let Some(handshake) = ReplayHandshake::parse(plaintext) {
@@ -199,8 +205,8 @@ impl ReplayGuard {
             self.add_pending_datagram(stamp, from, plaintext, now);
             false
         };
-        // To prevent amplification, a datagram shorter than a handshake triggers none. Every real peer soon sends a longer
-        // one.
+        // To prevent traffic amplification, a datagram that is shorter than a handshake does not trigger a challenge. Every
+        // real peer soon sends a longer datagram.
         let may_challenge = proof_age >= REVERIFY_AFTER && plaintext.len() >= ReplayHandshake::ENCODED_BYTES;
         let challenge = may_challenge.then(|| self.issue_challenge(stamp.incarnation, from, now, rng));
         let reply = challenge.flatten().map(|challenge| ReplayHandshake {
@@ -366,7 +372,8 @@ impl ReplayWindow {
     }
 }
 
-/// A ring bitmap of at least the newest 8,128 sequence numbers (RFC 6479), as many as a node can send in a quarter of a second.
+/// A ring bitmap that records which of the newest sequence numbers have been seen (RFC 6479). It covers at least 8,128 numbers,
+/// which is as many as a node can send in a quarter of a second.
 #[derive(Debug)]
 struct SeenBitmap([u64; Self::WORDS]);
 
@@ -407,8 +414,9 @@ impl SeenBitmap {
 /// Tracks the value that an increasing sequence number had a short time ago.
 #[derive(Debug, Default)]
 struct DelayedSequence {
-    /// The value from at least [`RECENT_SEQUENCE_AGE`] ago, and at most twice that, given frequent updates. After a process pause it can
-    /// be older, which is safe because the process still has the state that it sent before.
+    /// The sequence number as it was between one and two times [`RECENT_SEQUENCE_AGE`] ago, provided that updates are frequent.
+    /// After a process pause, the value can be older. That is safe, because the process still has the state that it sent before
+    /// the pause.
     delayed_value: u64,
     latest_sample: u64,
     sampled_at: Duration,

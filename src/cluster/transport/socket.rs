@@ -56,7 +56,8 @@ impl BoundSocket {
         Ok(Self { socket, address })
     }
 
-    /// Returns a socket without a port, which receives nothing. Sending would bind it, so the node must know no other address.
+    /// Returns a socket without a port, which receives nothing. Sending a datagram would bind the socket to a port, so use it
+    /// only for a node that has no peer addresses.
     pub(crate) fn unbound() -> io::Result<Self> {
         let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
         socket.set_nonblocking(true)?;
@@ -199,8 +200,8 @@ impl Sender {
         }
     }
 
-    /// Sends one replication frame to every address in `to`. It is encrypted once, because identical copies of a ciphertext
-    /// reveal no more than one.
+    /// Sends one replication frame to every address in `to`. The frame is encrypted only once, which is safe because identical
+    /// copies of a ciphertext reveal nothing more than a single copy.
     pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
             self.transport.counters.dropped_too_long.add(1);
@@ -280,7 +281,7 @@ impl Receiver {
     /// Waits until the socket may be readable.
     pub(crate) async fn readable(&self) {
         if let Err(error) = self.transport.socket.readable().await {
-            // Only when the runtime shuts down.
+            // This error occurs only while the runtime shuts down.
             debug!(%error, "gossip socket is unusable");
         }
     }

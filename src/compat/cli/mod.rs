@@ -3,7 +3,8 @@
 //! The internal types declare the flags and the help. A public type is parsed as its internal counterpart and then converted,
 //! which fails for a newer command or flag.
 
-/// Implements `FromArgMatches` and `Args` or `Subcommand` through the internal type. Requires `current` and `from_current`.
+/// Implements clap's `FromArgMatches`, and either `Args` or `Subcommand`, for a public type by delegating to its internal
+/// counterpart. The public type must define the conversions `current` and `from_current`.
 macro_rules! parse_as {
     ($name:ident: Args = $current:ty) => {
         parse_as!($name = $current);

@@ -94,7 +94,8 @@ impl fmt::Display for ConfigError {
     }
 }
 
-/// All errors of a configuration: those of the file in order, then those of flags and variables. Never empty.
+/// All errors of a configuration. The errors in the file come first, in order, followed by the errors in flags and environment
+/// variables. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct ConfigErrors {
     errors: Vec<ConfigError>,
@@ -166,8 +167,8 @@ impl ErrorCollector {
         self.errors.borrow_mut().push((error, at.path.clone()));
     }
 
-    /// Adds the errors that arose before parsing. If such an error names a setting, it replaces the parser's errors about that
-    /// setting. Each of the `warnings` about an invalid value is added as a hint.
+    /// Adds `causes`, the errors that arose before parsing. An error that names a setting replaces the parser's errors about
+    /// that setting. An entry of `warnings` is added as a hint if the value that it refers to is invalid.
     pub(crate) fn add_load_errors(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
         let mut errors = self.errors.borrow_mut();
         let with_key = |error: &&ConfigError| !error.key.is_empty();
@@ -218,7 +219,7 @@ impl Location {
     }
 }
 
-/// Returns the entry of the lowercase `names` that `text` most likely misspells.
+/// Returns the entry of `names` that was most likely meant by the misspelled `text`. The `names` must be lowercase.
 pub fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_lowercase();
     let distance = |name: &str| strsim::damerau_levenshtein(&text, name);
@@ -231,7 +232,7 @@ pub fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) ->
     (edits * 3 <= name.len().max(3)).then_some(name)
 }
 
-/// Returns a "did you mean" remedy with the [`closest_name`] name, or an empty string if none is close.
+/// Returns a "did you mean" remedy that suggests the result of [`closest_name`], or an empty string if no name is close.
 pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     closest_name(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
 }

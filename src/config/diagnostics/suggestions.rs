@@ -25,7 +25,7 @@ pub(crate) fn find_key_synonym(unknown: &str, known: &[&str]) -> Option<&'static
     found.map(|(key, _)| *key)
 }
 
-/// Returns the remedy for an `algorithm` that Weir configures with other keys or names.
+/// Returns the suggested fix for an `algorithm` value from another gateway, which Weir configures with different keys or names.
 pub(crate) fn algorithm_hint(text: &str) -> &'static str {
     let text = text.to_ascii_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));

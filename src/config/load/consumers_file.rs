@@ -27,8 +27,8 @@ impl Layer {
         }
     }
 
-    /// Adds the consumers in `text`, the content of a file that errors refer to as `name`. Its only key is `consumers`, in the
-    /// same format as in the configuration.
+    /// Adds the consumers from `text`, the content of a consumers file. Errors refer to the file as `name`. The file's only key
+    /// is `consumers`, which has the same format as in the main configuration.
     ///
     /// # Errors
     /// The text is empty, too large, not YAML, or has other keys. The consumers are not validated here.
@@ -48,7 +48,7 @@ impl Layer {
         let Value::Map(entries) = root.value else {
             return Err(invalid(&root.origin).into());
         };
-        // A failed export leaves an empty file, or only its first line.
+        // Reject a file that is empty or has only the line `consumers:`, which is typical of a failed export.
         if entries
             .iter()
             .all(|entry| &*entry.key == "consumers" && matches!(entry.node.value, Value::Null))

@@ -31,8 +31,8 @@ impl Layer {
     /// Parses a YAML document. Errors refer to it as `name`.
     ///
     /// # Errors
-    /// The text is too large, is not YAML, is nested too deeply, or is not a mapping, which a merge would otherwise treat as an
-    /// empty file. Keys and values are not validated here.
+    /// The text is too large, is not YAML, is nested too deeply, or is not a mapping. A document that is not a mapping is
+    /// rejected here because a merge would treat it as an empty file. Keys and values are not validated here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         let root = yaml_parser::parse(name, text, yaml_parser::FILE_SIZE_LIMITS)?;
         if let Some(error) = detect_foreign_format(&root) {
@@ -71,7 +71,8 @@ impl Layer {
         self.set_rule_with(windows, by.as_slice());
     }
 
-    /// Like [`Layer::set_rule`], with any `keys` of a rule. `windows` may be empty if one of those is a limit.
+    /// Like [`Layer::set_rule`], but also sets arbitrary `keys` of the rule. `windows` may be empty if one of the `keys`
+    /// defines a limit.
     pub fn set_rule_with(&mut self, windows: (Origin, &[String]), keys: &[(&str, Origin, &str)]) {
         let (origin, texts) = windows;
         let mut rule = Node::map(origin.clone());
@@ -149,7 +150,7 @@ impl Layer {
             };
             node = &entry.node;
             let index: Option<usize> = index.strip_suffix(']').and_then(|index| index.parse().ok());
-            // A list of one may be written as its element.
+            // A list with one element may be written as just that element.
             if let (Some(index), Value::List(nodes)) = (index, &node.value) {
                 let Some(element) = nodes.get(index) else { break };
                 node = element;

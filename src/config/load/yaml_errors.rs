@@ -1,6 +1,7 @@
 //! Explains YAML syntax errors with the offending line and a remedy.
 //!
-//! These messages reach logs and peers, so a value is quoted only if the settings reference shows that it is no secret.
+//! These messages are logged and sent to peers, so they quote a value only if the schema shows that the setting is not a
+//! secret.
 
 use granit_parser::{ErrorKind, ScanError};
 
@@ -115,7 +116,7 @@ impl<'t> Line<'t> {
 fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
     let dash = if line.is_list_item { "- " } else { "" };
     let setting = setting_type_at_line(line, above).filter(|values| values.secret_format().is_none());
-    // Further keys and the credentials of URLs may be secrets.
+    // Hide a value that may contain nested keys or a URL with credentials, because either can hold a secret.
     let is_single = !line.value.contains(['{', '@', '?'])
         && (!line.value.contains(": ") || (line.key == Some("by") && line.value.matches(':').count() == 1));
     let is_public = is_single && setting.is_some_and(|values| values.is_scalar_or_list());

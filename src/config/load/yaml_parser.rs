@@ -77,7 +77,8 @@ struct OpenCollection {
     node: Node,
     /// The key whose value has not been parsed yet.
     pending_key: Option<(Arc<str>, Origin)>,
-    /// The maps that `<<` merges into this one. Its own keys take precedence, and then the earliest map.
+    /// The maps that `<<` merges into this map. The map's own keys take precedence. Among the merged maps, the earliest takes
+    /// precedence.
     merged_maps: Vec<Node>,
     anchor_id: usize,
 }
@@ -105,7 +106,8 @@ impl OpenCollection {
     }
 }
 
-/// Frees the spare capacity of `items`. With `shrink_to_fit`, mimalloc keeps a block that is at least half used.
+/// Frees the spare capacity of `items` by moving them to a new allocation. `shrink_to_fit` is not enough, because mimalloc does
+/// not shrink a block that is at least half used.
 fn shrink<T>(items: &mut Vec<T>) {
     let mut exact = Vec::with_capacity(items.len());
     exact.append(items);

@@ -109,8 +109,8 @@ impl Config {
 }
 
 impl Config {
-    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each supported period,
-    /// which counts the descriptors whose limit comes with the request.
+    /// Returns the rules for the limiter. These are the configured rules, plus one hidden rule per supported period if the rate
+    /// limit service is enabled. The hidden rules count the descriptors whose limit is supplied in the request.
     #[doc(hidden)]
     #[must_use]
     pub fn limiter_rules(&self) -> Vec<Rule> {
@@ -122,7 +122,8 @@ impl Config {
                 .expect("the window is valid");
             let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
             rule.count_by = CountBy::Descriptor;
-            // Not bounded mode, which divides tokens before any request states its limit.
+            // These rules cannot use bounded mode, which must divide the limit among the nodes before any request has supplied
+            // that limit.
             rule.mode = Some(match self.sync.mode {
                 SyncMode::Local => SyncMode::Local,
                 _ => SyncMode::Gossip,

@@ -24,7 +24,8 @@ impl CounterNames {
         self.routes.insert(route, key);
     }
 
-    /// Makes `by: upstream` count the requests of `upstream` under `key`. A rule for one upstream of `group` applies to all of them.
+    /// Makes `by: upstream` count the requests of `upstream` under `key`, and adds `upstream` to `group`. A rule for any
+    /// upstream in a group applies to the whole group.
     pub fn add_upstream(&mut self, upstream: String, key: String, group: String) {
         let names = UpstreamNames {
             counter_key: key,
@@ -46,7 +47,7 @@ impl CounterNames {
         names.map_or(upstream, |names| &names.counter_key)
     }
 
-    /// Returns the group of the upstreams that share their rules with `upstream`.
+    /// Returns the name of the group that `upstream` belongs to. All upstreams in a group share their rate limit rules.
     #[must_use]
     pub fn upstream_rule_group<'n>(&'n self, upstream: &'n str) -> &'n str {
         self.upstreams

@@ -24,9 +24,9 @@ pub struct KubernetesConfig {
     pub trial: bool,
     /// Whether routes may lead to Services of type `ExternalName`.
     pub external_names: bool,
-    /// `NAMESPACE/NAME` of the ConfigMap of ingress-nginx, if it must exist.
+    /// The `NAMESPACE/NAME` of the ingress-nginx ConfigMap. If this is set, the ConfigMap must exist.
     pub nginx_config_map: Option<String>,
-    /// `NAMESPACE/NAME` of the TLS Secret for Ingress hosts without their own.
+    /// The `NAMESPACE/NAME` of the TLS Secret for Ingress hosts that have no certificate.
     pub default_certificate: Option<String>,
     /// The file that caches the objects, so that a node can start without the API server.
     pub copy: Option<PathBuf>,

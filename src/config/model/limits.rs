@@ -32,7 +32,8 @@ pub struct LimitsConfig {
     pub rules: Vec<RuleDefinition>,
 }
 
-/// The shortest window that snapshots store. A shorter one has ended, or nearly, by the time a cluster has restarted.
+/// The shortest window that snapshots store. A shorter window would be over, or nearly over, by the time a cluster has
+/// restarted.
 pub const SNAPSHOT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
 
 /// The path and interval of counter snapshots.
@@ -53,7 +54,8 @@ impl SnapshotConfig {
 
 /// Whether `limits.max_keys` was set explicitly, even to its default value.
 ///
-/// All values compare equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
+/// All values of this type compare equal. The JSON form of a configuration sets every key explicitly, and a configuration must
+/// still equal the result of parsing its JSON form.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TableSizeOrigin {
     pub(crate) is_explicit: bool,

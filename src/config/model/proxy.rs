@@ -31,9 +31,9 @@ impl ClientIpHeader {
 /// break the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DownstreamConfig {
-    /// `proxy.client_ip_header`, if it names a header with a single address.
+    /// The value of `proxy.client_ip_header`, if that header carries a single address rather than a list.
     pub client_ip_header: Option<HeaderName>,
-    /// The indices of the listeners with `forward_auth_listeners`.
+    /// The indices of the listeners that have the `forward_auth` setting enabled.
     pub forward_auth_listeners: Vec<usize>,
 }
 

@@ -40,7 +40,7 @@ pub struct DescriptorOptions {
     pub quota_mode: bool,
     /// All values that match the pattern share one counter.
     pub share_threshold: bool,
-    /// Names of the limits that do not apply to a request that matches this one.
+    /// The names of the limits that this limit replaces. They do not apply to a request that matches this descriptor.
     pub replaces: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ pub enum DescriptorLimit {
         /// The name of the limit that is reported to callers.
         name: Option<String>,
     },
-    /// A limit whose rule counts by all entries of the descriptor.
+    /// A limit that a rule enforces. The rule's counter key consists of all entries of the descriptor.
     Rule {
         /// The rule that enforces the limit.
         rule: Box<Rule>,

@@ -84,11 +84,12 @@ pub struct BoundedConfig {
     pub skew: Duration,
     /// The maximum time that a request waits for tokens; zero never waits.
     pub wait: Duration,
-    /// Whether the round-trip time extends `wait`, as it does unless a duration is configured.
+    /// Whether `wait` is extended by the round-trip time to peers. True unless a duration is configured for `wait`.
     pub wait_follows_round_trip: bool,
     /// The number of members that a new cluster needs before it assigns its first shares.
     pub min_roster: u32,
-    /// Whether the first roster must also be a majority of the nodes in `cluster.dns`, because `min_roster` was not configured.
+    /// Whether a new cluster also needs a majority of the nodes in `cluster.dns` before it assigns its first shares. True if
+    /// `min_roster` was not configured.
     pub min_roster_by_dns: bool,
     /// The time after which an unreachable member is removed. With `None`, only `weir roster forget` removes it.
     pub forget_after: Option<Duration>,

@@ -22,9 +22,10 @@ impl Config {
     }
 
     /// Returns a hexadecimal digest of the settings that all nodes of a cluster must share: the cluster ID, the identity key,
-    /// the tolerated clock skew, the IP prefix lengths and each rule. It excludes addresses, timeouts, routes, the order of
-    /// rules, and `sync.mode`, which changes at run time. The last eight digits depend only on the identity key, for
-    /// `identity_keys_differ`.
+    /// the tolerated clock skew, the IP prefix lengths and each rule.
+    ///
+    /// The digest excludes addresses, timeouts, routes, the order of rules, and `sync.mode`, which changes at run time. Its
+    /// last eight digits depend only on the identity key, so that `identity_keys_differ` can compare the keys of two nodes.
     #[must_use]
     pub fn digest(&self) -> String {
         let key = encode_hex(&self.identity_key());

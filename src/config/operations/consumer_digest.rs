@@ -13,13 +13,15 @@ use crate::text::format::encode_hex;
 
 type Sha256Hash = [u8; 32];
 
-/// The digest length. It misses one difference in four billion; more bytes would only help to confirm guesses of secrets.
+/// The length of the digest in bytes. Two different inputs collide once in four billion cases. A longer digest would only help
+/// an attacker to confirm guessed secrets.
 const DIGEST_BYTES: usize = 4;
 
 impl Config {
-    /// Returns a digest of the consumers and of each route's htpasswd users; `None` for a node that proxies no requests.
+    /// Returns a digest of the consumers and of each route's htpasswd users, or `None` for a node that proxies no requests.
     ///
-    /// It is keyed with the identity key, so a reader of gossip needs `cluster.identity_secret` to test guesses of a credential.
+    /// The digest is keyed with the identity key. An attacker who reads it from gossip therefore cannot test guessed
+    /// credentials without `cluster.identity_secret`.
     #[must_use]
     pub fn credentials_digest(&self) -> Option<String> {
         if self.listen.is_empty() || self.routes.is_empty() && !self.kubernetes.enabled {

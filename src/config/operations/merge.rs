@@ -44,7 +44,7 @@ impl Config {
         let is_new =
             |one: &&Consumer| !names.contains(&*one.name) && !credential_ids(one).any(|id| ids.contains(&id));
         let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
-        // A skipped consumer must not set an expiry on a key that it duplicates.
+        // A consumer that was skipped as a duplicate must not set an expiry on the existing consumer's API key.
         let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
         let expiring = hashes.filter_map(|hash| Some((hash, *expiries.get(&hash)?)));
         self.extensions.key_expiries.extend(expiring);
@@ -92,7 +92,8 @@ impl Config {
         }
     }
 
-    /// Restricts each rule that applies to all requests to the current routes.
+    /// Limits each rule without a scope to the routes that exist now, so that it does not apply to routes that are merged
+    /// later.
     fn pin_rules_to_routes(&mut self) {
         let routes: Vec<String> = self.routes.iter().map(|route| route.name.clone()).collect();
         for rule in &mut self.limits.rules {
@@ -133,7 +134,7 @@ fn names_with_section<'c>(
     names.map(|name| (key, name.to_owned())).collect()
 }
 
-/// Returns the name of `listener`, after setting it to the address if there is none.
+/// Returns the name of `listener`. An unnamed listener is first named after its address.
 fn ensure_name(listener: &mut ListenerConfig) -> String {
     let address = listener.address;
     listener.name.get_or_insert_with(|| address.to_string()).clone()

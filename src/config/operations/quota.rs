@@ -1,7 +1,8 @@
-//! Decides which rules a route with `respond.quota` can report to a caller, and against which routes it evaluates each rule.
+//! Decides which rules a quota route can report to a caller, and against which routes it evaluates each rule. A quota route
+//! (`respond.quota`) responds with the caller's rate limit usage.
 //!
-//! A quota route performs only its own authentication. It must not accept a rate limit key from a client if the rule's routes
-//! would reject that key.
+//! A quota route does not run the authentication of a rule's routes. It must therefore not report on a rate limit key that
+//! those routes would reject from the same client.
 
 use std::collections::HashMap;
 
@@ -55,21 +56,21 @@ pub struct QuotaRule {
     pub name: String,
     /// The rule's routes in order of preference, each as the route index and the index of the upstream within that route.
     pub routes: Vec<(usize, usize)>,
-    /// Whether a client-chosen part of the key also selects the route. If so, every route must accept the caller, because each
-    /// protects some of the counters.
+    /// Whether the caller must have access to all routes of the rule. This is the case if the client chooses a part of the rate
+    /// limit key, and route matching also reads that part. Each route then guards a different subset of the counters.
     pub needs_access_to_all_routes: bool,
-    /// Whether the client chooses a part of the key. If so, a secret in a route's header or query conditions protects the
-    /// counters.
+    /// Whether the client chooses a part of the rate limit key, such as a header value. If so, any secret in a route's header
+    /// or query conditions also guards access to the counters.
     pub has_client_chosen_key: bool,
 }
 
 /// The reason why a quota route never lists a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum QuotaOmissionReason {
-    /// The routes have no listener in common.
+    /// The quota route shares no listener with the rule's routes.
     #[error("its routes are on other listeners")]
     NoSharedListener,
-    /// The routes differ in `auth`, `basic_auth` or `external_auth`.
+    /// The quota route and the rule's routes differ in `auth`, `basic_auth` or `external_auth`.
     #[error("its routes use another authentication")]
     DifferentAuth,
 }
@@ -83,8 +84,8 @@ struct RouteDestination<'c> {
 }
 
 impl Config {
-    /// Returns each rule that counts by a property of the caller, with its entry for the route `quota` or the reason why it is
-    /// omitted.
+    /// Returns the rules that count by a property of the caller. Each is paired with its entry for the quota route `quota`, or
+    /// with the reason why that route omits it.
     #[must_use]
     pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmissionReason>)> {
         let all = self.rate_limited_destinations();
@@ -166,7 +167,7 @@ fn quota_rule(
     for part in parts {
         let authenticates = |to: &&RouteDestination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
-            // Other routes would trust the header that the client sent.
+            // Keep only the routes that set this header from verified data. The other routes would trust the client's value.
             scope.retain(authenticates);
         } else {
             has_client_chosen_key |=
@@ -186,7 +187,7 @@ fn quota_rule(
     if let Some(omission) = omission.filter(|_| needs_all_routes || scope.is_empty()) {
         return Err(omission);
     }
-    // Prefer the routes that verify the most about the caller, because they determine its tier.
+    // Prefer the routes that verify the most attributes of the caller, because those attributes determine the caller's tier.
     scope.sort_by_cached_key(|to| {
         let read = family.iter().flat_map(|rule| rule_headers(rule));
         let unknown = read.filter(|(_, name)| !to.verified_headers.contains(name));
@@ -213,7 +214,8 @@ fn matches_on_key_part(route: &RouteConfig, part: &CountBy) -> bool {
     }
 }
 
-/// Returns the reason, if any, why a request to `quota` cannot prove that its client may use `route`.
+/// Returns why the quota route `quota` must not report usage on `route`. Returns `None` if access to `quota` proves that the
+/// client may also use `route`.
 fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmissionReason> {
     fn is_satisfied<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
         needed.is_none_or(|needed| checked.is_some_and(|checked| proves(checked, needed)))

@@ -14,7 +14,8 @@ impl Config {
     #[must_use]
     pub fn rule_properties(&self) -> PropertiesByRule {
         let rules = &self.limits.rules;
-        // For tiers with basic selectors, the admin API can derive the tier from the client's name.
+        // Find the rules that must replicate each client's tier. With separate counters and only basic selectors, this is
+        // unnecessary, because the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
             rule.overrides.is_some()
                 && (rule.uses_parent_counters || rule.only.iter().any(RuleSelector::is_extended))
@@ -39,8 +40,8 @@ impl Config {
     }
 }
 
-/// Returns the rate limit key that would read the credential in `source`. The limiter handles cookies and `Authorization`
-/// itself.
+/// Returns the `CountBy` value that reads the same header or query parameter as the credential `source`. Cookies and
+/// `Authorization` are omitted, because the limiter handles them itself.
 fn count_by_for_credential(source: &CredentialSource) -> Option<CountBy> {
     match source {
         CredentialSource::Header(name) | CredentialSource::Token(TokenLocation::Header(name)) => {

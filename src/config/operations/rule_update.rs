@@ -13,8 +13,8 @@ use crate::sections::names::NameRegistry;
 use crate::sections::rules::{limit_kinds, rule};
 
 impl Config {
-    /// Returns an error message if this configuration conflicts with the runtime limit overrides `live`, which are listed by
-    /// rule name, while the cluster is in `mode`.
+    /// Returns an error message if this configuration conflicts with the runtime limit overrides in `live`. `live` pairs rule
+    /// names with their limits, and `mode` is the cluster's sync mode.
     #[must_use]
     pub fn override_conflict(&self, live: &[(String, WindowLimits)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
@@ -43,11 +43,11 @@ impl Config {
         self.check_limit_change(rule, windows, &[], mode)
     }
 
-    /// Parses and validates new `windows` for `rule`, given the cluster's `mode` and the runtime overrides `live` of other
-    /// rules. The rule keeps its queue and its ban.
+    /// Parses and validates new `windows` for `rule`. `mode` is the cluster's sync mode, and `live` holds the runtime overrides
+    /// of other rules. The rule keeps its queue and ban settings.
     ///
     /// # Errors
-    /// All errors that a configuration file with the changed rule and its tiers would cause, as one message.
+    /// Returns one message with all errors that the changed rule and its tiers would cause in a configuration file.
     pub fn check_limit_change(
         &self,
         rule: &Rule,
@@ -80,12 +80,13 @@ impl Config {
             keys.retain(|key, _| !limit_kinds::SETTING_KEYS.contains(&key.as_str()));
         }
         changed["windows"] = windows.into();
-        // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
+        // The names that the rule refers to are not checked again. They were validated before, and there may be a hundred
+        // thousand of them.
         let layer = Item::of_json(&Origin::Nowhere, &json).into_layer();
         let report = ErrorCollector::default();
         let section = Section::open(&layer.root, KeyPath::default(), &report);
-        // The cluster can be switched to local mode with rules that a file in that mode cannot have, so that mode adds no
-        // restrictions.
+        // Validate local mode like gossip mode. A running cluster may be switched to local mode even with rules that a file
+        // with `mode: local` would reject.
         let mode = mode.max(SyncMode::Gossip);
         let mut names = NameRegistry::default();
         rule::read(section, &mut names, (mode, &self.bounded), &report);

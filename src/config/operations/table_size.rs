@@ -3,12 +3,13 @@
 use crate::Config;
 use crate::sections::limiter::limits::TRACKED_KEYS_MAX;
 
-/// The minimum memory per counter in a full table, in bytes: the size measured on three nodes, plus the counts of evicted keys.
+/// The minimum memory per counter in a full table, in bytes. It is the size measured in a three-node cluster, plus the memory
+/// for the counts of evicted keys.
 const COUNTER_BYTES_MIN: u64 = 300;
 /// Above this percentage of the budget, a node is under memory pressure.
 const MEMORY_PRESSURE_PERCENT: u64 = 70;
-/// By default the table has one counter for this many bytes of the budget. That is less than half of the budget on three
-/// nodes, and below [`MEMORY_PRESSURE_PERCENT`] if ten nodes count every key.
+/// The bytes of memory budget per counter, which determine the default table size. In a three-node cluster, a full table then
+/// uses less than half of the budget. If ten nodes count every key, it still stays below [`MEMORY_PRESSURE_PERCENT`].
 const BUDGET_BYTES_PER_COUNTER: u64 = 1_024;
 /// The smallest valid `limits.max_keys`.
 const TABLE_SIZE_MIN: u32 = 1_024;

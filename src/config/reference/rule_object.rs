@@ -1,5 +1,5 @@
-//! The form of rules in Kubernetes objects. It has the keys of the configuration in camelCase, except for the scope keys: the
-//! object sets one scope for all its rules.
+//! The format of rules in Kubernetes objects. It uses the keys of the configuration file in camelCase. The scope keys `route`
+//! and `upstream` are omitted, because the object sets one scope for all its rules.
 
 use serde_json::{Map, Value, json};
 

@@ -71,8 +71,8 @@ impl TextFormat {
     }
 }
 
-/// Returns the part of a selector that is not secret: all of it, except the value in `header:NAME=VALUE`, which can grant an
-/// exemption.
+/// Returns the part of `selector` that is safe to show. Only the value in `header:NAME=VALUE` is secret, because knowing it can
+/// exempt a client from limits.
 fn selector_prefix(selector: &str) -> &str {
     let is_header = selector.starts_with("header:");
     let end = selector.find('=').filter(|_| is_header);
@@ -272,7 +272,7 @@ pub(crate) static PERIOD: TextFormat = format("a period, such as `month`", r"^((
     .examples(&["month", "month-from-15@Europe/Berlin", "10s"])
     .invalid_examples(&["monthly", "5/month"]);
 
-/// An amount of dollars. It has no valid example, because only some rules accept it.
+/// The format of a dollar amount. It lists no valid example, because only some rules accept dollar amounts.
 pub(crate) static DOLLARS: TextFormat = format(
     "dollars, such as `$0.05`, with `usage: cost`",
     r"^\$[0-9][0-9_,]*([kKM]|\.[0-9]{1,6})?$",

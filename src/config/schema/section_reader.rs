@@ -313,7 +313,8 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Reports `key` if it is present but null or empty, where that would silently remove a restriction.
+    /// Reports an error if `key` is present but null or empty. Used for keys whose empty value would silently remove a
+    /// restriction.
     pub(crate) fn reject_empty(&self, key: &str, remedy: &str) {
         if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
             self.errors

@@ -76,7 +76,8 @@ pub(crate) struct Key {
     pub(crate) env_var: Option<&'static str>,
     /// Whether the key is allowed in a file. If not, only its environment variable can set it.
     pub(crate) is_allowed_in_file: bool,
-    /// Returns the setting's value in a configuration, as JSON. `None` if a parent section or the child keys serialize it.
+    /// A function that returns the setting's value in a configuration, as JSON. `None` if the parent section or the child keys
+    /// serialize the value instead.
     pub(crate) to_json: Option<fn(&Config) -> Json>,
     pub(crate) reload_policy: ReloadPolicy,
     pub(crate) secret_reference_mode: SecretReferenceMode,
@@ -111,8 +112,8 @@ pub(crate) enum SecretReferenceMode {
     SingleValue,
     /// A reference provides one list item per line.
     ItemPerLine,
-    /// Like `SingleValue`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an
-    /// unset `${NAME}` is literal text.
+    /// Like `SingleValue`, but a `${NAME}` whose variable is unset stays literal text, unless the value is a credential.
+    /// Applies to a setting that is sent upstream, and to its children.
     ForwardedUpstream,
     /// References are not expanded in this setting or its children.
     Literal,
@@ -195,7 +196,8 @@ impl Key {
         self
     }
 
-    /// Adds an environment variable without a flag, because other users can read the arguments of a process.
+    /// Lets an environment variable set the value, without adding a flag. This suits secrets, because other users can read the
+    /// arguments of a process.
     pub(crate) const fn env_var(mut self, env_var: &'static str) -> Self {
         self.env_var = Some(env_var);
         self

@@ -14,9 +14,9 @@
 //! - `syntax`: parsers that several sections share.
 //!
 //! To add a setting, add a field to its type in `model`, declare it here, list it in its section, and read it in the section's
-//! reader. A number, boolean or duration ends in `typed()`, any other value in `parse_with(…)`. The environment variable,
-//! `/v1/config` and the JSON Schema follow from the declaration; `scripts/reference` updates the documentation. A flag also needs
-//! a line in the arguments of `weir run`, which places it in the help.
+//! reader. End the declaration with `into_typed_setting()` for a number, boolean or duration, and with `parse_with(…)` for any
+//! other value. The environment variable, `/v1/config` and the JSON Schema follow from the declaration; `scripts/reference`
+//! updates the documentation. A flag also needs a line in the arguments of `weir run`, which places it in the help.
 
 pub(crate) mod consumers;
 pub(crate) mod limiter;

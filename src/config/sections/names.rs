@@ -10,8 +10,8 @@ use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::text::scalars::parse_name;
 
-/// The maximum number of unknown names that get a suggestion. Each is compared with all known names, and more are not shown at
-/// once.
+/// The maximum number of unknown names that get a spelling suggestion. Each suggestion requires a comparison with all known
+/// names, and no more errors than this are shown at once.
 const SUGGESTIONS_MAX: usize = 100;
 
 /// The names that a configuration defines, and the references to them.
@@ -19,7 +19,7 @@ const SUGGESTIONS_MAX: usize = 100;
 pub(crate) struct NameRegistry {
     pub(crate) extensions: ExtraRouteAndConsumerSettings,
     pub(crate) listener_locations: HashMap<String, Location>,
-    /// Whether all listeners have `forward_auth_listeners`, so that no upstream is needed.
+    /// Whether all listeners have `forward_auth`, so that no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
     pub(crate) rule_locations: HashMap<String, Location>,
     pub(super) upstream_locations: HashMap<String, Location>,

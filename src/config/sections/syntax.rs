@@ -104,8 +104,9 @@ const SERVICE_PREFIX: &str = "service:";
 /// The longest path of a Unix socket (`sun_path` in unix(7)).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
-/// Returns a parser like [`parse_target`]. With `has_services` (Kubernetes resources), it also accepts `service:NAMESPACE/NAME:PORT`.
-/// Otherwise it accepts `unix:PATH`, which tenants must not use to reach the node's sockets.
+/// Returns a parser like [`parse_target`] that accepts one more form. With `has_services`, which is set for Kubernetes
+/// resources, that form is `service:NAMESPACE/NAME:PORT`. Without it, the form is `unix:PATH`. Kubernetes resources cannot use
+/// `unix:PATH`, because tenants must not reach the node's sockets.
 pub(crate) fn target_or_service_parser(has_services: bool) -> impl Fn(&str) -> Result<Target, BadValue> {
     move |text| match text.strip_prefix(SERVICE_PREFIX) {
         None if text.starts_with(Target::UNIX_PREFIX) && !has_services => parse_unix_target(text),
@@ -290,7 +291,7 @@ fn unmap_ipv4(network: ipnet::IpNet) -> ipnet::IpNet {
 /// as a target name.
 pub(crate) fn parse_log_filter(text: &str) -> Result<String, BadValue> {
     const LOG_LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-    // As a target name, any of these would turn all logging off.
+    // These words look like log levels, but `tracing` would read them as target names and turn all logging off.
     const UNSUPPORTED_LOG_LEVELS: [&str; 9] = [
         "all", "alert", "crit", "critical", "fatal", "none", "notice", "quiet", "verbose",
     ];
@@ -325,11 +326,12 @@ pub(crate) fn parse_log_filter(text: &str) -> Result<String, BadValue> {
     Ok(text.to_owned())
 }
 
-/// Returns whether `text` is a valid filter directive. Building an `EnvFilter` instead would print advice about Cargo features
-/// for `trace`, which release builds compile out.
+/// Returns whether `text` is a valid filter directive. This avoids building an `EnvFilter`, which would print advice about
+/// Cargo features for the `trace` level, because release builds omit that level.
 #[cfg(feature = "gateway")]
 fn is_log_directive(text: &str) -> bool {
-    // The parser slices the untrimmed text by positions in the trimmed one, and can panic inside a character.
+    // The directive parser can panic by slicing inside a UTF-8 character, because it applies offsets from the trimmed text to
+    // the untrimmed text.
     let could_panic = text.starts_with(char::is_whitespace) && !text.is_ascii();
     !could_panic && text.parse::<tracing_subscriber::filter::Directive>().is_ok()
 }

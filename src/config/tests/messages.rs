@@ -373,7 +373,7 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
     ] {
         assert_eq!(collect_config_errors(text)[0], expected);
     }
-    // Flags beside it would otherwise make it an empty file.
+    // A top-level list must fail during parsing. Otherwise, merging it with flags would treat it as an empty file.
     crate::load::layer::Layer::from_yaml("w.yaml", "- a").unwrap_err();
 }
 

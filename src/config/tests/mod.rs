@@ -45,7 +45,7 @@ pub(super) fn read_example_files() -> Vec<(String, String)> {
     let files = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path());
-    // One is Envoy's.
+    // Skip `envoy.yaml`, which is a configuration for Envoy.
     let ours = files
         .filter(|path| path.extension().is_some_and(|end| end == "yaml") && !path.ends_with("envoy.yaml"));
     let read = |path: std::path::PathBuf| {
@@ -119,7 +119,7 @@ fn the_examples_load_and_read_back_from_their_json() {
         let layer = Layer::from_yaml(&name, &text).unwrap();
         let config = Config::resolve(layer, &kubernetes_host()).unwrap_or_else(|errors| panic!("{errors}"));
         let json = config.to_unredacted_json().to_string();
-        // Without the hashes of its consumers it is another one.
+        // Credential hashes are always redacted, so a configuration that has them cannot survive the round trip.
         if !json.contains("(redacted)") {
             assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
         }
@@ -243,7 +243,8 @@ fn nodes_agree_on_digest_and_identity_key_exactly_when_they_should() {
         config("cluster: {id: a, identity_secret: bc}").identity_key()
     );
     assert_ne!(secret.identity_key(), config("cluster: {id: ab}").identity_key());
-    // Computed with another implementation; a change would make every client a new one on upgrade.
+    // The expected key was computed with an independent implementation. If the key changed, an upgrade would reset the
+    // counters of every client.
     assert_eq!(base.identity_key(), EXPECTED_IDENTITY_HASH_KEY);
 }
 

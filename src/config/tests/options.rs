@@ -73,7 +73,7 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
             );
         }
     }
-    // Nor can the cluster be switched to what would be refused, unless the rule has a mode of its own.
+    // Switching a running cluster to bounded mode is also rejected, unless the unsupported rule sets its own mode.
     for (mode, is_refused) in [("", true), (", mode: gossip", false)] {
         let text = prepend_base_yaml(&format!(
             "rules: [{{name: a, windows: [5/minute], algorithm: sliding{mode}}}]"

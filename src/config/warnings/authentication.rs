@@ -1,4 +1,4 @@
-//! Credentials that are never checked, and checks that admit more or fewer clients than they appear to.
+//! Warns about credentials that are never checked, and about checks that admit more or fewer clients than they appear to.
 
 use weir_auth::{Credential, CredentialKind, CredentialSource, TokenPolicy};
 

@@ -22,7 +22,7 @@ impl Warnings<'_> {
             problem: problem.into(),
             remedy: remedy.to_owned(),
         };
-        // Overrides repeat the settings of their rule.
+        // A rule's overrides repeat its settings, and would produce duplicate warnings.
         if !self.entries.contains(&warning) {
             self.entries.push(warning);
         }

@@ -1,6 +1,6 @@
-//! Keys without a value, and empty lists that match everything.
+//! Warns about keys without a value, and about empty lists that match everything.
 //!
-//! Where emptiness would remove an access restriction, the parser rejects it instead.
+//! An empty value that would remove an access restriction is a parse error instead.
 
 use super::Warnings;
 use crate::schema::values::ValueType;
@@ -46,8 +46,10 @@ fn warn_about_empty_values(node: &Node, values: ValueType, path: &str, warnings:
     }
 }
 
-/// Describes the effect of an empty list at `path`, if it deserves a warning. Such lists are not errors, because `/v1/config`
-/// and `weir check --json` print them, or because they lift no restriction.
+/// Describes the effect of an empty list at `path`, or returns `None` if the list needs no warning.
+///
+/// These empty lists are not errors, because they either remove no restriction or appear in the output of `/v1/config` and
+/// `weir check --json`.
 fn empty_list_effect(path: &str, section: &Node) -> Option<&'static str> {
     let (parent, key) = path.rsplit_once('.')?;
     let is_match = parent.starts_with("routes[") && parent.ends_with(']');

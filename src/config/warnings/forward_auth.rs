@@ -1,4 +1,4 @@
-//! Limits that a forward auth listener cannot enforce, because it sees only the headers of a request.
+//! Warns about limits that a forward auth listener cannot enforce, because it sees only the headers of a request.
 
 use http::{HeaderMap, StatusCode};
 use weir_rules::KeyPart;
@@ -72,8 +72,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-/// Returns whether `rule` counts only 401 and 403 responses. Weir's own authentication sends those, so forward auth can count
-/// them.
+/// Returns whether `rule` counts only 401 and 403 responses. A forward auth listener can count these responses, because Weir's
+/// own authentication sends them.
 fn counts_only_auth_failures(rule: &RuleDefinition) -> bool {
     let others = (200..600).filter(|status| ![401, 403].contains(status));
     let mut others = others.filter_map(|status| StatusCode::from_u16(status).ok());

@@ -127,7 +127,8 @@ impl<'c> HeaderSources<'c> {
             return warnings.add(key, problem, remedy);
         }
         let mut routes = self.routes_setting_after_rules.get(name).into_iter().flatten();
-        // Replacing the client's credential with the upstream's is common, and the rule is meant to see the former.
+        // Routes often replace the client's credential with the upstream's. The rule is then meant to see the client's
+        // credential.
         let is_credential = ["authorization", "x-api-key", "apikey"].contains(&name.as_str());
         if let Some(route) = routes.find(|route| !is_credential && applies_to(scope, route)) {
             let problem = format!(
@@ -148,7 +149,7 @@ impl<'c> HeaderSources<'c> {
         name == "x-request-id" || ids.any(|id| id.header == name)
     }
 
-    /// Returns a remedy if `name` is a forwarding header that no trusted proxy can have set.
+    /// Returns advice for the warning if `name` is a forwarding header that cannot have come from a trusted proxy.
     fn forwarding_remedy(&self, name: &HeaderName) -> Option<&'static str> {
         let is_forwarding = name.as_str().starts_with("x-forwarded-")
             || ["forwarded", "via", "x-real-ip", "x-request-id"].contains(&name.as_str());

@@ -1,10 +1,11 @@
-//! Routes with access rules that never match, because a route with a higher `priority` takes their requests.
+//! Warns about routes that have access rules but never match, because a route with a higher `priority` takes their requests.
 
 use super::Warnings;
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
 
-/// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
+/// The maximum number of other routes that each route with access rules is compared with. Converted Kong files can have
+/// thousands of priorities.
 const ROUTE_COMPARISONS_MAX: usize = 1000;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {

@@ -40,7 +40,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             without_tls.push((key, route));
         }
     }
-    // One warning for all, because they share the cause and Kong files can have hundreds.
+    // These routes share one warning, because the cause is the same and Kong files can have hundreds of them.
     if let Some(((key, first), others)) = without_tls.split_first() {
         let subject = match others.len() {
             0 => format!("route `{}` requires", first.name),
@@ -87,7 +87,7 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     }
 }
 
-/// Whether the route matches only HTTPS, or exists to send clients there.
+/// Returns whether the route matches only HTTPS requests, or exists to redirect clients to HTTPS.
 fn needs_https(route: &RouteConfig) -> bool {
     let is_only = |scheme| route.matches.iter().all(|one| one.scheme == Some(scheme));
     let upgrades = match &route.action {

@@ -103,7 +103,7 @@ fn check_leases_enabled(config: &Config, warnings: &mut Warnings<'_>) {
     warnings.add(key, problem, "remove this key");
 }
 
-/// Warns about rules that count callers, but that no quota route can list.
+/// Warns about per-caller rules that are missing from the response of every quota route.
 fn check_quota_routes(config: &Config, warnings: &mut Warnings<'_>) {
     let mut omissions = HashMap::new();
     for quota in config

@@ -1,4 +1,4 @@
-//! Settings that another setting disables.
+//! Warns about settings that have no effect because of another setting.
 
 use weir_auth::{CredentialSource, TimeChecks};
 use weir_rules::SyncMode;

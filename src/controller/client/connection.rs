@@ -16,8 +16,9 @@ use tower::{BoxError, ServiceBuilder};
 /// The connect timeout. It is shorter than the operating system's, so that a node retries sooner.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The idle time before a TCP keepalive probe; the connection is closed after three times as long. A watch is normally idle for
-/// a minute, and a server that loses power never closes its connections.
+/// The idle time before a TCP keepalive probe is sent. An unresponsive connection is closed after three times as long.
+///
+/// Probes are needed because a watch is normally idle for a minute, and a server that loses power never closes its connections.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// The address of an API server and this node's credentials. Token and CA files are reloaded when they are rotated.
@@ -43,8 +44,8 @@ pub enum ClientError {
     InvalidConfig(#[source] Box<kube::Error>),
 }
 
-/// Returns the first line of `error`. Later lines of a YAML error quote the kubeconfig, which has credentials. For the same
-/// reason these errors have no `source`.
+/// Returns the first line of `error`. Later lines of a YAML error quote the kubeconfig, which contains credentials. For the
+/// same reason, the kubeconfig variants of `ClientError` have no `source`.
 fn first_line(error: &impl std::fmt::Display) -> String {
     error.to_string().lines().next().unwrap_or_default().to_owned()
 }
@@ -87,8 +88,8 @@ impl ClientConfig {
             .map_err(|error| ClientError::InvalidConfig(error.into()))
     }
 
-    /// Builds the `kube` layers over an HTTP client with timeouts and TCP keepalive. The default stack would also retry, which
-    /// each caller here does itself, and would log each failure as an error.
+    /// Builds a `kube` client on an HTTP client with timeouts and TCP keepalive. The default `kube` layers are not used,
+    /// because they log each failure as an error and retry requests. Callers in this crate do their own retries.
     fn try_client(&self) -> Result<Client, kube::Error> {
         let mut config = self.0.clone();
         let agent = HeaderValue::from_static(concat!("weir/", env!("CARGO_PKG_VERSION")));

@@ -131,7 +131,8 @@ pub(crate) struct WatchLines {
 }
 
 impl WatchLines {
-    /// Returns the next line, or `None` at the end of the stream. A last line without a newline is truncated, and is discarded.
+    /// Returns the next line, or `None` at the end of the stream. A last line without a newline is incomplete, so it is
+    /// discarded.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, RequestError> {
         loop {
             if let Some(end) = memchr::memchr(b'\n', &self.buffer[self.scanned_bytes..]) {

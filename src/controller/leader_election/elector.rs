@@ -63,13 +63,15 @@ impl Elector {
     pub(crate) async fn campaign(&mut self) {
         let mut rng = StdRng::from_os_rng();
         loop {
-            // Taken before the request, because other nodes measure the Lease duration from its arrival.
+            // Read the clock before sending the request, because other nodes measure the Lease duration from the request's
+            // arrival.
             let began = now();
             let result = timeout(self.timing.renew_interval, self.try_acquire(began)).await;
             let pause = match result.unwrap_or(Err(RequestError::Timeout(self.timing.renew_interval))) {
                 Ok(is_leader) => {
                     self.last_error = None;
-                    // Two thirds of the duration, so that writes started by then finish before another node can take over.
+                    // Act as leader for only two thirds of the Lease duration, so that all writes finish before another node
+                    // can take over.
                     self.set_leader(is_leader.then(|| began + self.timing.lease_duration * 2 / 3));
                     if is_leader {
                         self.timing.renew_interval

@@ -1,6 +1,6 @@
 //! Stores the objects on disk, so that a node can start during an API server outage.
 //!
-//! An incomplete file is never read, whenever its writer was stopped. Only the owner can read the file, because it contains
+//! An interrupted write never causes an incomplete file to be read. Only the file's owner can read it, because it contains
 //! Secrets.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,8 @@ use weir_kubernetes::{Kind, Manifest, Objects};
 
 use super::source::normalize;
 
-/// The start of the first line, which ends with the checksum of the rest of the file. The number is the format version.
+/// The prefix of the cache file's first line. The number is the format version. The prefix is followed by the checksum of the
+/// rest of the file.
 const FILE_HEADER_PREFIX: &str = "weir kubernetes objects 1 ";
 
 /// The maximum file size. Reading a larger file would take longer than an API server outage lasts.
@@ -139,7 +140,7 @@ mod tests {
         let copy = ObjectCache(folder.path().join("objects"));
         assert_eq!(copy.read().unwrap(), None);
         copy.write(&build_objects_at_version("1")).unwrap();
-        // What a writer left that was stopped is in nobody's way.
+        // A temporary file from an interrupted write does not block the next write.
         fs::write(folder.path().join("objects.new"), "weir").unwrap();
         copy.write(&build_objects_at_version("2")).unwrap();
         assert_eq!(copy.read().unwrap(), Some(build_objects_at_version("2")));

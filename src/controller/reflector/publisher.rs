@@ -22,8 +22,8 @@ use crate::options::Timing;
 /// The capacity of the event queue. Senders wait when it is full.
 pub(crate) const EVENT_QUEUE_CAPACITY: usize = 256;
 
-/// The longest time that an update waits for the Secrets and `ConfigMap`s that it newly refers to. Applied without them, it would
-/// briefly close routes or listeners.
+/// The maximum time that an update waits for newly referenced Secrets and `ConfigMap`s to be fetched. Applying the update
+/// without them would briefly close routes or listeners.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Finds the Secrets and `ConfigMap`s that the objects refer to, and queues their fetches.
@@ -47,7 +47,7 @@ pub(crate) async fn publish_snapshots(
     let mut held_until = None;
     let mut sync_timeout = pin!(sleep(timing.initial_sync_timeout));
     let mut batch = Vec::new();
-    // Changes of only statuses are published with a delay, because thousands are written in a row.
+    // Status-only changes are published with a delay, because thousands of statuses can be written in a row.
     let (mut generation, mut status_deadline) = (None, None);
     loop {
         tokio::select! {

@@ -1,13 +1,14 @@
-//! Tracks which referenced Secrets and `ConfigMap`s need to be fetched. Pure.
+//! Tracks which referenced Secrets and `ConfigMap`s need to be fetched. This module does no I/O.
 //!
-//! At most one fetch per object is in flight, so results cannot arrive out of order. A change during a fetch causes another one.
+//! At most one fetch per object is in flight, so results cannot arrive out of order. An object that changes during a fetch is
+//! fetched again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_kubernetes::{Kind, Name};
 
-/// After this many failed fetches, a starting node stops waiting for an object: one that the API server cannot return must not
-/// keep all new pods unready. References to it fail closed.
+/// The number of failed fetches after which a starting node stops waiting for an object. Without this limit, one object that
+/// the API server cannot return would keep all new pods unready. References to the missing object fail closed.
 const STARTUP_FETCH_FAILURES_MAX: u32 = 5;
 
 pub(crate) type ObjectKey = (Kind, Name);
@@ -20,9 +21,9 @@ pub(crate) struct ReferenceTracker {
 
 #[derive(Debug, Default)]
 struct FetchState {
-    /// A fetch has succeeded, even if only to find that the object does not exist.
+    /// Whether a fetch has succeeded. A fetch that finds no object also counts as a success.
     is_loaded: bool,
-    /// No change was seen since the last fetch began.
+    /// Whether the object has had no reported change since its last fetch began.
     is_fresh: bool,
     /// Consecutive failed fetches.
     consecutive_failures: u32,
@@ -53,8 +54,8 @@ impl ReferenceTracker {
         }
     }
 
-    /// Marks the objects that need a fetch as in flight, and returns them with their failure counts. Only `is_watched` objects are
-    /// fetched, because a change after the fetch would otherwise be missed.
+    /// Marks the objects that need a fetch as in flight, and returns them with their failure counts. Skips objects for which
+    /// `is_watched` is false, because later changes to them would be missed.
     pub(crate) fn start_fetches(&mut self, is_watched: impl Fn(&ObjectKey) -> bool) -> Vec<(ObjectKey, u32)> {
         let mut pending = Vec::new();
         for (key, state) in &mut self.states {

@@ -15,8 +15,8 @@ pub(crate) struct WatchSource {
 }
 
 impl WatchSource {
-    /// Returns the sources to watch. If `namespaces` is not empty, only those are watched, plus the Services in Weir's
-    /// namespace `local`.
+    /// Returns the sources to watch. If `namespaces` is not empty, the sources cover only those namespaces, plus the Services
+    /// in `local`, which is Weir's own namespace.
     pub(crate) fn all_for_namespaces(namespaces: &[String], local: &str) -> BTreeSet<Self> {
         let mut sources = BTreeSet::new();
         for kind in Kind::ALL {
@@ -32,7 +32,7 @@ impl WatchSource {
     }
 
     /// Returns whether this source must be listed before the node serves requests. Without a required source, routes would be
-    /// unprotected or broken. Without any other, they are only missing or fail closed.
+    /// unprotected or broken. Without an optional source, routes are only missing or fail closed.
     pub(super) fn is_required(&self) -> bool {
         !matches!(
             self.kind,
@@ -57,12 +57,12 @@ impl WatchSource {
 /// An event from a [`WatchSource`].
 #[derive(Debug)]
 pub(crate) enum SourceEvent {
-    /// The complete list of objects. For a kind that is loaded by reference it is empty, and means that changes may have been
-    /// missed.
+    /// The complete list of objects. The list is empty for Secrets and `ConfigMap`s, which are fetched individually. For those
+    /// kinds, the event means that changes may have been missed.
     Listed(Vec<(Name, Manifest)>),
     /// An object was created or changed.
     Applied(Name, Manifest),
-    /// An object of a kind that is loaded by reference was created or changed.
+    /// A Secret or `ConfigMap` was created or changed. These kinds are fetched individually, and only if they are referenced.
     ReferencedObjectChanged(Name),
     /// A referenced object was fetched; `None` if it does not exist.
     Fetched(Name, Option<Manifest>),
@@ -87,8 +87,8 @@ pub(crate) fn name(object: &Value) -> Option<Name> {
     Some(Name::new(namespace, metadata["name"].as_str()?))
 }
 
-/// Prepares an object of `kind` for the store. Adds `apiVersion` and `kind`, which list items omit, and removes `managedFields`
-/// and the last applied configuration, which are half of many objects.
+/// Prepares an object of `kind` for the store. Adds `apiVersion` and `kind`, which list items omit. Removes `managedFields` and
+/// the last applied configuration, which often make up half of an object's size.
 pub(crate) fn normalize(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
     let name = name(&object)?;
     object["apiVersion"] = json!(api_version(kind));

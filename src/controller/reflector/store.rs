@@ -58,7 +58,8 @@ pub(crate) struct SnapshotMeta {
     /// Increases whenever an object changes.
     pub(crate) revision: u64,
     pub(crate) sync_state: SyncState,
-    /// Whether Gateways, Ingresses and Services are up to date, so that a missing one is known to be deleted.
+    /// Whether Gateways, Ingresses and Services are up to date. If so, any of them that is absent from the snapshot is known to
+    /// be deleted.
     pub(crate) is_up_to_date: bool,
 }
 
@@ -67,7 +68,7 @@ pub(crate) struct SnapshotMeta {
 pub(crate) struct Store {
     objects: Objects,
     revision: u64,
-    /// Increases whenever more than the status of an object changes.
+    /// A counter that increases whenever an object changes, unless only its status changes.
     spec_generation: u64,
     sources: BTreeMap<WatchSource, SourceState>,
     /// Whether the wait for the initial lists has timed out.
@@ -141,7 +142,7 @@ impl Store {
             }
             SourceEvent::Deleted(name) => {
                 self.remove(source.kind, &name);
-                // A fetch in flight may still return it.
+                // A fetch that is in flight may still return the deleted object, so fetch it again.
                 self.reference_tracker.invalidate(&(source.kind, name));
                 state
             }
@@ -167,7 +168,7 @@ impl Store {
                 }
             }
         }
-        // A cache that an earlier version wrote has unreferenced objects too.
+        // A cache file from an earlier Weir version also contains unreferenced objects.
         self.update_references(references);
         let never_fetched: Vec<_> = self.reference_tracker.never_fetched().cloned().collect();
         for (kind, name) in never_fetched {
@@ -216,7 +217,7 @@ impl Store {
         self.is_initial_sync_over || self.sync_state() == SyncState::Synced
     }
 
-    /// Returns a counter that increases whenever more than the status of an object changes.
+    /// Returns a counter that increases whenever an object changes, unless only its status changes.
     pub(crate) fn spec_generation(&self) -> u64 {
         self.spec_generation
     }
@@ -227,12 +228,12 @@ impl Store {
         unlisted.map(|(source, _)| source)
     }
 
-    /// The required kinds that this node may not list or watch.
+    /// Returns the required kinds that this node is not authorized to list or watch.
     pub(crate) fn forbidden(&self) -> BTreeSet<Kind> {
         self.forbidden.iter().map(|source| source.kind).collect()
     }
 
-    /// Returns whether no listed source has lost its watch.
+    /// Returns whether every listed source still has a working watch.
     pub(crate) fn is_watching(&self) -> bool {
         !self.sources.values().any(|state| *state == SourceState::Stale)
     }
@@ -413,7 +414,7 @@ mod tests {
             SourceEvent::Listed(vec![build_object("a", 1)]),
         );
         assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
-        // Right after its start, an API server has no rights to grant to anybody.
+        // An API server that has just started forbids all requests.
         store.apply(&build_watch_source(Kind::Ingress), SourceEvent::Forbidden);
         assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
         store.end_initial_sync(None, &|_| BTreeSet::new());

@@ -119,7 +119,7 @@ impl Watcher {
         let version = loop {
             let request = self.request_builder.list(&params)?;
             let page = match self.api.call::<ListPage>(request).await {
-                // The continue token has expired. List again without pagination, which might otherwise never finish.
+                // The continue token has expired. List again without pagination, because a paginated list might never finish.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
                     objects.clear();
                     (params.limit, params.continue_token) = (None, None);
@@ -155,7 +155,8 @@ impl Watcher {
         Ok(Duration::ZERO)
     }
 
-    /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
+    /// Gets the resource version at which a metadata watch starts, without listing the objects. Referenced objects are fetched
+    /// separately.
     async fn fetch_resource_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
         let request = self.request_builder.list_metadata(&params)?;
@@ -185,12 +186,12 @@ impl Watcher {
         };
         self.metrics.record_watch_restart(self.source.kind);
         match outcome {
-            // Resume from the last version. A watch without events may end like this every time, so it is retried after a
-            // delay.
+            // Resume from the last version. If the watch delivered no events, wait first, because every retry might end at
+            // once too.
             Ok(()) | Err(RequestError::Unreachable(_)) if has_events => Ok(Duration::ZERO),
             Ok(()) | Err(RequestError::Unreachable(_)) => Ok(jitter(self.timing.retry_min, &mut self.rng)),
-            // The API server sends an event every minute. A silent one may have been restored from a backup, and be waiting to
-            // reach this version again.
+            // The API server normally sends an event every minute. A silent server may have been restored from a backup and be
+            // waiting to reach this resource version again, so list again.
             Err(RequestError::Timeout(_)) => {
                 self.resource_version = None;
                 Ok(Duration::ZERO)
@@ -245,8 +246,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Whether a list failed because the resource type does not exist. The API server authorizes a request first, so it answers
-    /// 403 for a missing type that the role does not mention.
+    /// Returns whether a list failed because the resource type does not exist. The status can be 403 instead of 404: the API
+    /// server checks authorization first, and the RBAC role may not mention the missing type.
     async fn is_not_installed(&self, failure: &RequestError) -> Result<bool, RequestError> {
         match failure.kind() {
             ErrorKind::NotFound => self.is_absent_from_discovery().await,
@@ -318,7 +319,7 @@ impl Watcher {
     }
 
     async fn send_event(&self, change: SourceEvent) {
-        // Without a receiver the loop ends.
+        // A send error can be ignored, because the main loop ends once the receiver is dropped.
         let _ = self.events.send((self.source.clone(), change)).await;
     }
 }

@@ -7,8 +7,8 @@ use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, StatusUpdate, Transl
 
 use crate::reflector::{checksum_of, name};
 
-/// The annotation with the checksum of a Service's desired state. It reveals that a field is no longer desired, although the
-/// API server still has it.
+/// The annotation that stores the checksum of a Service's desired state. The checksum detects that a field was removed from the
+/// desired state while the stored Service still has it.
 const CHECKSUM_ANNOTATION: &str = "weir-gateway.github.io/made-of";
 
 /// A pending write to the API server.
@@ -155,8 +155,8 @@ pub(crate) fn unused_service_deletions(
         .collect()
 }
 
-/// Returns whether `current` contains everything in `wanted`. The API server adds defaults, omits empty values, and reorders
-/// some lists.
+/// Returns whether `current` contains everything in `wanted`. An equality test would not work, because the API server adds
+/// defaults, omits empty values, and reorders some lists.
 fn includes(current: &Value, wanted: &Value) -> bool {
     match (current, wanted) {
         (Value::Object(current), Value::Object(wanted)) => wanted
@@ -282,7 +282,7 @@ mod tests {
             unused_service_deletions(&Translation::default(), &current, &build_ownership()),
             []
         );
-        // Without labels, all would be Weir's.
+        // An empty label set would match every Service, so nothing is deleted.
         let all = ServiceOwnership {
             labels: BTreeMap::new(),
             ..build_ownership()

@@ -60,12 +60,12 @@ pub(crate) struct StatusWriter {
 /// This node's recent writes and errors, kept to avoid repeating them.
 #[derive(Default)]
 pub(crate) struct WriteHistory {
-    /// The number of writes to each object since the last resync, and the resource version that the last one was based on.
-    /// While the store has that version, the watch has not delivered the result yet.
+    /// For each object, the number of writes since the last resync, and the resource version that the last write was based on.
+    /// If the store still has that version, the watch has not yet delivered the result of the write.
     writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
     /// The time since which each Service has been unused.
     services_unused_since: BTreeMap<Name, Instant>,
-    /// Whether the owner of the Services has existed.
+    /// Whether this node has ever seen the owner Service, which owns the Services that Weir creates.
     has_seen_owner_service: bool,
     /// The time at which each Event was sent, by Event name.
     sent_events: BTreeMap<String, Instant>,
@@ -129,7 +129,8 @@ impl StatusWriter {
             writes.extend(diff::status_writes(desired, objects));
         }
         let since = std::mem::take(&mut self.history.services_unused_since);
-        // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
+        // During an uninstall, the pods outlive the owner Service. A Service written at that point would have no owner, and
+        // would never be deleted.
         let is_uninstalling =
             self.history.has_seen_owner_service && self.ownership.owner_references(objects).is_none();
         if snapshot.meta.is_up_to_date && result.is_from_current_objects && !is_uninstalling {
@@ -269,8 +270,8 @@ impl WriteHistory {
         *version = write.base_version().map(str::to_owned);
     }
 
-    /// Returns whether `write` may be sent. It may not while the watch has not delivered the previous write, or while another
-    /// controller keeps overwriting the object.
+    /// Returns whether `write` may be sent. Returns `false` while the watch has not delivered the result of the previous write,
+    /// or while another controller keeps overwriting the object.
     fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
         let (kind, name) = write.target();
         let Some((count, version)) = self.writes_by_object.get_mut(&(kind, name.clone())) else {

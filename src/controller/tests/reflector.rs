@@ -115,7 +115,7 @@ async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     assert_eq!(node.sync_state(), SyncState::AwaitingInitialLists);
     server.set_fault("Secret", None);
     node.wait_for_sync(&server).await;
-    // A right that is lost again takes nothing away.
+    // Losing the permission again removes no objects from the store.
     server.set_fault("Secret", Fault::Status(403));
     server.set_down(true);
     server.set_down(false);
@@ -233,7 +233,7 @@ async fn a_start_without_the_api_server_uses_the_cache() {
     node.wait_for_sync(&server).await;
     node.handle.stop().await;
 
-    // One that is damaged is no reason not to start. It is looked at before a node does without what it may not see.
+    // A damaged cache file does not prevent startup. The node reads the cache before it skips the forbidden kinds.
     fs::write(folder.path().join("objects"), "weir").unwrap();
     server.set_fault("Ingress", Fault::Status(403));
     let node = Node::start(options);
@@ -406,7 +406,7 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
             18 => server.compact_event_history(),
             _ => server.set_down(rng.random()),
         }
-        // So that faults come at any point of a request.
+        // Sleep for a random time, so that faults occur at any point of a request.
         tokio::time::sleep(Duration::from_millis(rng.random_range(0..5))).await;
     }
     for kind in kinds {

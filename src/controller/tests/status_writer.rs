@@ -27,7 +27,8 @@ fn json_objects(objects: &Objects, kind: Kind) -> impl Iterator<Item = (&Name, V
     objects.iter(kind).map(|(name, object)| (name, object.to_value()))
 }
 
-/// A fake translation: each route's status has its spec and the writing node, and each Gateway gets a Service.
+/// A fake translation. It copies each route's spec and the name of the writing node into the route's status, and creates a
+/// Service for each Gateway.
 fn translate(node: &str, objects: &Objects) -> Translation {
     let routes = json_objects(objects, Kind::HttpRoute).filter(|(_, route)| {
         let seen = &route["status"]["seen"];
@@ -158,7 +159,7 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
         );
     }
     let mut options = leader_options(&server, "a").await;
-    // Nothing is written that only another look finds.
+    // Use a long resync interval, so that no write in this test depends on a resync.
     options.timing.resync_interval = WAIT_TIMEOUT;
     let a = Node::with_translation(options, |objects| translate("a", objects));
     wait_until("one writes", || route_status_authors(&server).len() == 52).await;
@@ -177,7 +178,7 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
         "one for each change"
     );
 
-    // It serves on until load balancers know, by what it hears.
+    // A node that releases the Lease keeps watching, because it serves requests until load balancers remove it.
     a.handle.release_lease();
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     wait_until("another has the lease", || holder() == "b").await;
@@ -197,7 +198,7 @@ async fn who_loses_the_lease_gets_it_again() {
     put_sample_objects(&server);
     let node = start_node(&server, "a").await;
     wait_until("it writes", || route_status_authors(&server).len() == 2).await;
-    // As if another had taken it and then died.
+    // Simulate another node that takes the Lease and then dies.
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     server.steal_lease("another", 1);
     assert_eq!(holder(), "another");
@@ -233,7 +234,7 @@ async fn what_could_not_be_written_is_written_later() {
     put_sample_objects(&server);
     let node = start_node(&server, "a").await;
     wait_until("it writes", || route_status_authors(&server).len() == 2).await;
-    // Also what the API server refuses for good, as for want of a right: somebody may grant it.
+    // Permanent errors such as 403 are retried too, because the permission may be granted later.
     for failure in [500, 403] {
         server.set_write_fault(failure);
         server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": failure}}));
@@ -304,7 +305,7 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
         route_status_authors(&server).contains(&"b".to_owned())
     })
     .await;
-    // What is to go goes with the next comparison.
+    // Wait for the next resync, which would perform any pending deletion.
     let comparisons = || {
         server
             .recorded_calls()

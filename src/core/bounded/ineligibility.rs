@@ -39,12 +39,13 @@ pub enum NoShareReason {
         /// The time since which the member has been considered dead, if it is.
         since: Option<UnixMillis>,
     },
-    /// A member added this replica only after the window started, so it may have computed its share without it.
+    /// A member added this replica to its roster only after the window started. That member may have computed its share without
+    /// counting this replica.
     #[error("member {member} added this node to its roster at {from}, after the window started")]
     ListedLate {
         /// The member that added this replica late.
         member: ReplicaId,
-        /// The time at which it added this replica, by its own clock.
+        /// The time at which the member added this replica, by the member's clock.
         from: UnixMillis,
     },
     /// No member is known to have taken a share yet, and fewer than `min_roster` nodes have joined.

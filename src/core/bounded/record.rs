@@ -9,8 +9,8 @@ use weir_rules::UnixMillis;
 
 use crate::replica::{Generation, NodeId, ReplicaId};
 
-/// One replica's published view of the roster. Only its owner changes it, and receivers keep the highest version. Each time is
-/// by the clock of the replica that first recorded it.
+/// One replica's published view of the roster. Only that replica changes the record, and receivers keep the highest version.
+/// Each timestamp comes from the clock of the replica that first recorded it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RosterRecord {
     /// Increases with every change within one incarnation of the owner.
@@ -18,7 +18,8 @@ pub struct RosterRecord {
     /// The members of the owner's roster, each with the time at which the owner added it.
     #[serde(default, with = "entries")]
     pub members: BTreeMap<ReplicaId, UnixMillis>,
-    /// The departed replicas, each with a time. A replica spends no tokens in windows that start after its time.
+    /// The departed replicas, each with its departure time. A replica spends no tokens in windows that start after its
+    /// departure time.
     #[serde(default, with = "entries")]
     pub departed: BTreeMap<ReplicaId, UnixMillis>,
     /// The time at which the owner began to leave. It takes no share from then on.
@@ -47,8 +48,8 @@ pub enum RecordError {
 }
 
 impl RosterRecord {
-    /// The maximum number of members, and of departed replicas, in a record. Even with the longest entries, a record then fits
-    /// in one membership datagram; a larger one could not be delivered.
+    /// The maximum number of members in a record, and also the maximum number of departed replicas. It ensures that a record
+    /// fits in one membership datagram, even with the longest entries. A larger record could not be delivered.
     pub const ENTRIES_MAX: usize = 256;
     /// The maximum serialized size, assuming the longest entries: a node ID of 64 bytes and two numbers of 20 digits.
     pub const BYTES_MAX: usize = 2 * Self::ENTRIES_MAX * 112 + 256;

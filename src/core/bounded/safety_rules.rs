@@ -10,7 +10,7 @@ pub(super) struct SafetyRules {
     /// A replica takes no share of windows before its start time plus the maximum clock skew. Its previous incarnation may have
     /// spent tokens until then.
     pub(super) wait_skew_after_boot: bool,
-    /// The first share requires `require_min_roster` nodes.
+    /// The first share is taken only after `min_roster` nodes have joined.
     pub(super) require_min_roster: bool,
     /// A replica that has announced its departure takes no more shares.
     pub(super) stop_shares_on_leave: bool,

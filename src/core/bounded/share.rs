@@ -15,14 +15,15 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 use super::share_source::Shares;
 use crate::replica::ReplicaId;
 
-/// One replica's immutable view of the members that divide all windows with a given start time. That replica is the holder of
-/// the share.
+/// One replica's immutable list of the members that divide a limit. The list applies to all windows with a given start time.
+/// The replica that made the list is called the holder of the share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Membership {
     window_start: UnixMillis,
     share_holder: usize,
     members: Arc<[Member]>,
-    /// Whether the holder alone took over windows in progress, in which earlier replicas may have spent tokens.
+    /// Whether the holder started as the only member while these windows were in progress. Earlier replicas may have spent
+    /// tokens in them.
     joined_mid_window: bool,
 }
 
@@ -58,8 +59,8 @@ impl Membership {
         })
     }
 
-    /// Marks the windows as already in progress when their only member started. Replicas that spent tokens in them earlier are
-    /// gone, and their consumption must be deducted.
+    /// Records that the holder started as the only member while these windows were in progress. Earlier replicas may have spent
+    /// tokens in them, and that consumption must be deducted from the share.
     pub(super) fn into_joined_mid_window(self) -> Self {
         Self {
             joined_mid_window: true,
@@ -90,8 +91,10 @@ impl Membership {
         &self.members[self.share_holder].id
     }
 
-    /// Returns the hits of `limit` that the holder may admit for `key` in `window`, or 0 if the window has another start. Does
-    /// not allocate. Costs one division, plus a pass over the members if there is a remainder.
+    /// Returns the part of `limit`, in hits, that the holder may admit for `key` in `window`. Returns 0 if this membership is
+    /// for a different window start.
+    ///
+    /// Does not allocate. Costs one division, plus a pass over the members if there is a remainder.
     #[must_use]
     pub fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
         self.share_of_index(self.share_holder, limit, key, window)
@@ -133,8 +136,8 @@ pub fn token_contention_priority(replica: &ReplicaId, key: KeyHash, window: Wind
     fmix64(replica_hash(replica) ^ row_salt(key, window))
 }
 
-/// The memberships of one replica's own and inherited shares, by window start. Each new row reads the table without a lock;
-/// updates replace it as a whole.
+/// The table of one replica's own and inherited shares, stored as memberships by window start. It is read without a lock
+/// whenever a row is created. An update replaces the whole table.
 #[derive(Debug)]
 pub struct ShareTable {
     owner: ReplicaId,
@@ -154,7 +157,7 @@ impl ShareTable {
     /// Replaces all memberships. The shares of memberships with the same start add up.
     pub fn replace(&self, memberships: impl IntoIterator<Item = Arc<Membership>>) {
         let mut memberships: Vec<_> = memberships.into_iter().collect();
-        // The newest start first: new rows are mostly of windows that just began.
+        // Sort the newest start first, because most new rows belong to windows that have just begun.
         memberships.sort_by_key(|membership| Reverse(membership.window_start));
         self.memberships.store(Arc::new(memberships));
     }
@@ -184,8 +187,8 @@ impl ShareTable {
         memberships.iter().any(|membership| membership.holder() == holder)
     }
 
-    /// Returns whether the owner alone took over the windows that start at `start`, in which earlier replicas may have spent
-    /// tokens.
+    /// Returns whether the table's owner started as the only member while the windows that begin at `start` were in progress.
+    /// Earlier replicas may have spent tokens in those windows.
     #[must_use]
     pub fn resumes(&self, start: UnixMillis) -> bool {
         let memberships = self.memberships.load();
@@ -213,8 +216,9 @@ fn memberships_starting_at(
         .take_while(move |membership| membership.window_start == start)
 }
 
-/// A new row starts with only the owner's own share. Inherited shares must be reduced by the consumption of their original
-/// holders, which the thread that creates a row does not know, so replication adds them row by row.
+/// Provides only this replica's own share to a new row. An inherited share must be reduced by the consumption of its original
+/// holder, and the thread that creates a row does not know that amount. Replication therefore adds inherited shares later, row
+/// by row.
 impl Shares for ShareTable {
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
         self.share_of(|holder| *holder == self.owner, limit, key, window)
@@ -284,7 +288,8 @@ mod tests {
     }
 
     proptest! {
-        /// While a changed limit spreads, some members deal out the old one and some the new.
+        /// While a limit change propagates, some members divide the old limit and some the new one. Their shares never sum to
+        /// more than the higher limit.
         #[test]
         fn members_that_go_by_two_limits_never_sum_above_the_higher(
             limits in (0..2_000_u64, 0..2_000_u64),
@@ -300,8 +305,8 @@ mod tests {
             prop_assert!(sum <= limits.0.max(limits.1), "{sum} > {limits:?}");
         }
 
-        /// The heart of the proof: takers that count each other never hold more than the limit together,
-        /// however else their views differ; and exactly the limit where they agree.
+        /// Tests the central property of the proof. If all share holders count each other as members, their shares sum to at
+        /// most the limit, even if their views otherwise differ. If their views agree, the shares sum to exactly the limit.
         #[test]
         fn views_that_contain_all_takers_never_sum_above_the_limit(
             limit in 0..2_000_u64,
@@ -373,7 +378,7 @@ mod tests {
 
     #[test]
     fn ranks_are_the_same_in_every_build() {
-        // Nodes of different versions split the remainder alike only while this stands.
+        // These values must never change, or nodes of different versions would split the remainder differently.
         let memberships: Vec<u64> = (0..4)
             .map(|n| membership_of(n, &[0, 1, 2, 3]).share(6, KeyHash(7), WINDOW))
             .collect();

@@ -16,8 +16,8 @@ pub trait Shares: Send + Sync {
     /// The share of `limit` hits for `key` in `window`; 0 while this replica has none.
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64;
 
-    /// Returns whether this replica has a share of windows that start at `start`. Until then, their shares are 0 and may
-    /// increase.
+    /// Returns whether this replica has taken its share of windows that start at `start`. Until it has, the share is 0 and may
+    /// still increase.
     fn is_decided(&self, start: UnixMillis) -> bool;
 }
 

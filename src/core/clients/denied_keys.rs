@@ -1,5 +1,5 @@
-//! Counts this node's denials by key, for operators. All clients at their limit have the same usage, so only denials show which
-//! ones keep sending.
+//! Counts this node's denials by key, for operators. All clients that have reached their limit show the same usage, so only the
+//! denial counts show which clients keep sending requests.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,8 +10,8 @@ use crate::decide::WindowState;
 const CACHE_SETS: usize = 512;
 const KEYS_PER_SET: usize = 4;
 
-/// The most denied keys, in a table of fixed size. Counts are lower bounds: denials are lost when a key is evicted, or when two
-/// threads deny it at the same instant.
+/// A fixed-size table of the keys that were denied most often. The counts are lower bounds: denials are lost when a key is
+/// evicted, or when two threads deny the same key at the same instant.
 #[derive(Debug)]
 pub struct DeniedKeys(Box<[Mutex<Vec<DeniedKey>>]>);
 
@@ -37,7 +37,8 @@ impl Default for DeniedKeys {
 }
 
 impl DeniedKeys {
-    /// Counts a denial of `key` by the limit `denier`. Returns whether it is the first known one in that window. Never blocks.
+    /// Counts a denial of `key` by the limit `denier`. Returns whether this is the key's first recorded denial in that limit's
+    /// window. Never blocks.
     pub fn count(&self, key: KeyHash, denier: &WindowState, now: UnixMillis) -> bool {
         let Ok(mut set) = self.0[key.0 as usize % CACHE_SETS].try_lock() else {
             return false;
@@ -45,7 +46,7 @@ impl DeniedKeys {
         set.retain(|known| known.window.end > now);
         let mut window = denier.window;
         if !denier.is_window() {
-            // Other limits have no windows to count in.
+            // Buckets, concurrency limits and bans have no window, so their denials are counted per minute.
             window.end = Period::Minute.window_at(now).end;
         }
         let is_same =

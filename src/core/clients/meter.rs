@@ -24,7 +24,7 @@ pub(super) struct MeteredPeriod {
     pub(super) limit_schedule: Option<PolicySchedule>,
     /// Whether this tier counts in the rows of its parent rule.
     pub(super) uses_parent_rows: bool,
-    /// The end of the last window whose labels and limit were recorded, in Unix milliseconds.
+    /// The end of the last window for which the usage report metadata (labels and limit) was recorded, in Unix milliseconds.
     pub(super) metadata_valid_until: AtomicU64,
 }
 

@@ -17,12 +17,15 @@ use super::{PropertiesByRule, RuleProperties};
 use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
 
-/// The shortest time for which a client must be limited before its name is replicated. Peers can query for other names.
+/// The minimum time for which a client must be rate limited before its name is replicated. Peers must send a query to get the
+/// names of other clients.
 const REPLICATE_NAME_AFTER: Duration = Duration::from_secs(60);
 /// Profile expiry times are rounded up to a multiple of this, so that short windows do not renew profiles constantly.
 const PROFILE_EXPIRY_ROUNDING_MILLIS: u64 = 600_000;
-/// How long a rule keeps consulting its overrides after they stop applying. This outlasts the longest grace period before the
-/// audit of a window, and limits the rebuilds of the rule table, each of which scans all counters.
+/// How long decisions under a rule keep looking up client overrides after the last override has ended.
+///
+/// This is longer than the longest delay between the end of a window and its audit. It also limits how often the rule table is
+/// rebuilt, because each rebuild scans all counters.
 const OVERRIDE_LOOKUP_GRACE: Duration = Duration::from_secs(65 * 60);
 /// The size of the batches in a snapshot.
 const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
@@ -33,7 +36,7 @@ pub struct Clients<'l> {
     pub(super) limiter: &'l Limiter,
 }
 
-/// The maximum number of runtime limits or operator bans is reached. Nothing changed.
+/// The error for a new client limit or operator ban when the maximum number already exists. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "too many clients have a client limit or ban (the maximum is {OVERRIDES_MAX}): remove some, or use plans"
@@ -74,7 +77,8 @@ impl<'l> Clients<'l> {
             store.limits.overridden_rules.in_use() != table.client_rules.families_with_limit_overrides
                 || store.bans.overridden_rules.in_use() != table.client_rules.families_with_bans
         };
-        // A record that arrives during an update still sees the previous table as current, so check again.
+        // A merge that runs during this update compares against the previous table, and may skip its own update. So check
+        // again.
         while is_outdated() {
             self.limiter.update_rule_table(|_, table| {
                 table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
@@ -82,7 +86,8 @@ impl<'l> Clients<'l> {
         }
     }
 
-    /// Sweeps one shard of each table. Rules whose overrides have all ended stop looking them up.
+    /// Removes the expired records from one shard of each table. Also disables override lookups for rules whose overrides have
+    /// all ended.
     pub(crate) fn sweep_expired_records(self, round: usize, now: UnixMillis) {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
@@ -96,7 +101,8 @@ impl<'l> Clients<'l> {
         self.refresh_override_lookups();
     }
 
-    /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
+    /// Returns when the counters of the rule `family` for the windows that contain `time` are removed. Until then, those
+    /// counters can have per-client limits.
     fn counters_expire_at(self, family: RuleId, time: UnixMillis) -> UnixMillis {
         let (table, counters) = (self.limiter.table(), self.limiter.counters());
         let is_member = |index: &usize| {
@@ -110,7 +116,7 @@ impl<'l> Clients<'l> {
             ends.fold(time, UnixMillis::max)
         };
         let indices = table.rules.iter().map(|(index, _)| index);
-        // A node that has just started can get the rule later.
+        // A node that has just started may not have the rule yet.
         let end = indices.filter(is_member).map(end_of).max();
         end.unwrap_or(time.plus(OVERRIDE_RETENTION))
     }
@@ -151,12 +157,12 @@ impl<'l> Clients<'l> {
         let table = self.limiter.table();
         let entry = table.windows(index).iter().find(|entry| entry.period == period)?;
         let policy = entry.schedule.policy_at(period.window_at(time).start);
-        // An ended limit still applies to its past windows.
+        // An expired client limit still applies to the past windows in which it was active.
         let own = Some(table.client_settings(index)?.family_id)
             .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
-                // The clock of the node that wrote it may be ahead.
+                // Compare with the end of the window, because the clock of the node that wrote the override may be ahead.
                 let is_earlier = |it: &Override| it.written_at() < period.window_at(time).end;
                 let stored_is_earlier = self.store().limits.get(client, is_earlier);
                 stored_is_earlier.filter(|is_earlier| *is_earlier)?;
@@ -269,7 +275,7 @@ impl<'l> Clients<'l> {
         rule.mode_in(self.limiter.mode()) != SyncMode::Bounded && rule.windows.iter().any(is_replaced)
     }
 
-    /// Returns the names of the rules with an ineffective per-client runtime limit: one that no tier of the rule enforces.
+    /// Returns the names of the rules that have a per-client runtime limit which none of the rule's tiers enforces.
     #[must_use]
     pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
         if self.store().limits.overridden_rules.is_empty() {
@@ -489,7 +495,8 @@ impl<'l> Clients<'l> {
         [limits.latest_version(), bans.latest_version()]
     }
 
-    /// Like [`Clients::export_records`], for the changes after `versions`. Omits the streams for which it has no version.
+    /// Like [`Clients::export_records`], but exports only the changes after `versions`, which has one version for each record
+    /// stream. Skips the streams that have no entry in `versions`.
     ///
     /// # Errors
     /// The first error of `write`.
@@ -504,7 +511,7 @@ impl<'l> Clients<'l> {
             includes_names: true,
         };
         for ((index, stream), mut after) in (0..).zip(self.store().streams()).zip(versions.iter().copied()) {
-            // A record that changes meanwhile moves to the end of the log, so a second pass reads that end.
+            // A record that changes during the export moves to the end of the log. The second pass exports those records.
             for _ in 0..2 {
                 let head = stream.latest_version();
                 while after < head {

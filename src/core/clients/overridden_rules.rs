@@ -5,7 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use weir_rules::{RuleId, UnixMillis};
 
-/// The rule families ([`family_id`](super::family_id)) that have records in one override table. Decisions do not read it.
+/// The set of rule families ([`family_id`](super::family_id)) that have records in one override table. Request decisions do not
+/// read this set directly.
 #[derive(Default)]
 pub(super) struct OverriddenRules(Mutex<RuleFamilySets>);
 
@@ -42,7 +43,8 @@ impl OverriddenRules {
             .active_override_count += 1;
     }
 
-    /// Accounts for a record that has ended. `was_active` is true if [`OverriddenRules::record_activated`] counted it.
+    /// Updates the statistics of `family` for an override that has ended. `was_active` is true if
+    /// [`OverriddenRules::record_activated`] counted the override.
     pub(super) fn record_override_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
         let mut state = self.lock_families();
         let usage = state.with_overrides.entry(family).or_default();
@@ -50,7 +52,7 @@ impl OverriddenRules {
         usage.last_used_at = usage.last_used_at.max(last_used);
     }
 
-    /// Returns the families that have had a record, and have not been released since.
+    /// Returns the rule families that have had an override and have not been removed as idle since.
     pub(super) fn in_use(&self) -> BTreeSet<RuleId> {
         self.lock_families().with_overrides.keys().copied().collect()
     }
@@ -67,7 +69,8 @@ impl OverriddenRules {
         current.map(|(_, usage)| usage.active_override_count).sum()
     }
 
-    /// Releases each family that has no active record and satisfies `can_release`, which receives its ID and its last use.
+    /// Removes each rule family that has no active override and satisfies `can_release`. The callback receives the family's ID
+    /// and the last time at which one of its overrides applied.
     pub(super) fn remove_idle_families(&self, can_release: impl Fn(RuleId, UnixMillis) -> bool) {
         let in_use = &mut self.lock_families().with_overrides;
         in_use.retain(|family, usage| {

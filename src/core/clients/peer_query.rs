@@ -15,8 +15,8 @@ use crate::decide::Charge;
 
 /// The most memory that decoding a query or a reply may allocate.
 const DECODED_BYTES_MAX: usize = 1 << 20;
-/// The most bytes of names in a reply. With [`SurveyQuery::REPLY_ENTRIES_MAX`] entries in each other list, a reply fits one
-/// membership message of 65,507 bytes.
+/// The maximum total size of the names in a reply, in bytes. A reply with this many bytes of names and
+/// [`SurveyQuery::REPLY_ENTRIES_MAX`] entries in each other list still fits in one membership message of 65,507 bytes.
 const NAMES_BYTES_MAX: usize = 24 << 10;
 /// The separator between the parts of a combined key in its name.
 const KEY_PART_SEPARATOR: &str = " + ";
@@ -24,9 +24,10 @@ const KEY_PART_SEPARATOR: &str = " + ";
 /// A query to all nodes. It identifies rules by [`tier_id`], and keys by their hash.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct SurveyQuery {
-    /// The rules and keys whose names and requests in flight are wanted.
+    /// The (rule ID, key hash) pairs for which to return the client name and the requests in flight.
     pub keys: Vec<(u64, u128)>,
-    /// The [`hash_search_term`]s of names, or of parts of combined names, whose keys are wanted.
+    /// The search terms, each hashed with [`hash_search_term`]. The reply lists the keys whose name, or one part of a combined
+    /// name, matches a term.
     pub search_term_hashes: Vec<u128>,
     /// The number of most denied keys, and of busiest keys, to return.
     pub top_key_count: u16,
@@ -81,7 +82,8 @@ pub struct KeyLoad {
     pub tokens_used: u64,
 }
 
-/// Returns the hash that replaces `text` in a search, because an operator may search for a credential.
+/// Returns the hash of a search term. Queries carry the hash instead of `text`, because an operator may search for a
+/// credential.
 #[must_use]
 pub fn hash_search_term(text: &str) -> u128 {
     SipHasher24::new_with_key(b"weir name search")
@@ -95,7 +97,7 @@ impl SurveyQuery {
     /// The most entries in each list of a reply, except for names.
     pub const REPLY_ENTRIES_MAX: u16 = 300;
 
-    /// Returns whether `name`, or a part of it, is searched for.
+    /// Returns whether `name`, or a part of it, matches one of the query's search terms.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let is_wanted = |text: &str| self.search_term_hashes.contains(&hash_search_term(text));

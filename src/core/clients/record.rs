@@ -10,15 +10,15 @@ use weir_rules::{KeyHash, RuleId, UnixMillis, WindowLimit};
 
 use super::table::Record;
 
-/// How long an override is retained after it ends, so that an older one from a snapshot or a partitioned node cannot return. A
-/// removal is retained until its table is full.
+/// How long an override is retained after it ends. While it is retained, a snapshot or a partitioned node cannot restore an
+/// older override of the same client. A removal record is instead retained until the table is full.
 pub(super) const OVERRIDE_RETENTION: Duration = Duration::from_secs(35 * 86_400);
 /// The longest valid name in a record. The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
 /// The most limits in an override: twelve windows, a bucket and a concurrency limit.
 const LIMITS_PER_OVERRIDE_MAX: usize = 14;
 
-/// One client under one rule and its tiers. Sorted by key first.
+/// Identifies one client under one rule, including the rule's tiers. IDs sort by key first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ClientId {
     key: u128,

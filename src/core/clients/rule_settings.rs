@@ -15,7 +15,8 @@ pub(crate) struct ClientRules {
     pub(crate) properties_by_rule: PropertiesByRule,
     /// The sorted report periods in the configuration, by rule name. A rule's tiers have the same periods.
     pub(super) reported_periods: HashMap<String, Vec<Period>>,
-    /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
+    /// The [`family_id`]s of the rules that have a per-client runtime limit. Includes expired limits that applied to a window
+    /// which is still needed.
     pub(crate) families_with_limit_overrides: BTreeSet<RuleId>,
     /// The [`family_id`]s with an active or recent operator ban.
     pub(crate) families_with_bans: BTreeSet<RuleId>,

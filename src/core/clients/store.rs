@@ -8,9 +8,10 @@ use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
 use super::record::{ClientId, ClientProfile, Override, OverrideKind};
 use super::table::{RecordStream, RecordTable};
 
-/// The most runtime limits, and the most operator bans, that are active at once.
+/// The maximum number of active per-client runtime limits. The same maximum applies separately to operator bans.
 pub const OVERRIDES_MAX: usize = 50_000;
-/// The most names of rate-limited clients that are replicated for rules without `report`: about 13 MB.
+/// The maximum number of replicated names of rate-limited clients, for rules without the `report` setting. This many names take
+/// about 13 MB.
 pub(super) const DENIED_CLIENT_NAMES_MAX: usize = 65_536;
 
 /// All client records on a node.

@@ -16,7 +16,7 @@ use super::record::ClientId;
 const BATCH_ENTRIES_MAX: usize = 64;
 /// The most memory that decoding one record may allocate.
 const RECORD_BYTES_MAX: usize = 16 << 10;
-/// The source of a change that this node made.
+/// The source ID that marks a change as made by this node rather than received from a peer.
 pub(super) const LOCAL_SOURCE_ID: u64 = 0;
 
 /// A value of a state-based CRDT.
@@ -30,7 +30,7 @@ pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
     fn is_expired(&self, now: UnixMillis) -> bool;
     /// Returns the time from which the record no longer applies, and may be evicted.
     fn ends_at(&self) -> UnixMillis;
-    /// Returns the last time at which this record, or the one that it replaced, can have applied.
+    /// Returns the latest time at which this record, or the record that it replaced, may have been in effect.
     fn last_used(&self) -> UnixMillis;
     /// Checks the bounds of a record from a peer.
     fn is_valid(&self) -> bool;
@@ -67,8 +67,8 @@ struct StoredRecord<R> {
     version: u64,
     /// Whether the record was active at its last change or sweep.
     is_active: bool,
-    /// Whether the record is a removal, or has superseded one with a later end. Without it, a peer or a snapshot could restore
-    /// the older record.
+    /// Whether the record is a removal, or has replaced a record that would have ended later. If such a record is evicted, a
+    /// peer or a snapshot can restore the older record.
     is_tombstone: bool,
 }
 
@@ -156,7 +156,8 @@ impl<R: Record> RecordTable<R> {
             let is_changed = known.record.merge(new.record);
             known.is_tombstone |= new.is_tombstone || known.record.ends_at() < latest_end;
             if is_changed {
-                // The result can contain more than the source sent, so it goes to every peer.
+                // The merged record can contain more than the sender has, so log it as a local change, which is sent to every
+                // peer.
                 known.version = self.append_to_log(Some(known.version), client, LOCAL_SOURCE_ID);
                 let last_used = if known.is_active {
                     now
@@ -168,7 +169,7 @@ impl<R: Record> RecordTable<R> {
             return true;
         }
         if self.len() >= self.len_max {
-            // Workers add profiles, and can find the table full on every request.
+            // Worker threads add profiles and can find the table full on every request, so scan only a sample of the profiles.
             let sample = shard.values().take(if R::IS_OVERRIDE {
                 usize::MAX
             } else {
@@ -193,8 +194,8 @@ impl<R: Record> RecordTable<R> {
         true
     }
 
-    /// Returns the oldest override of a rule that this node does not have. It is evicted last, because the rule may still
-    /// arrive.
+    /// Returns the client with the oldest override for a rule that is not configured on this node. Such overrides are evicted
+    /// last, because the rule may still be added.
     fn oldest_of_unknown_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
         let configured = R::IS_OVERRIDE.then(|| self.overridden_rules.configured_families())?;
         let orphans = shard
@@ -205,7 +206,8 @@ impl<R: Record> RecordTable<R> {
             .map(|(client, _)| *client)
     }
 
-    /// Updates [`StoredRecord::is_active`] and the families. `last_used` applies if the record has ended.
+    /// Updates [`StoredRecord::is_active`] and the override counts of the record's rule family. If the record has ended,
+    /// `last_used` is recorded as the last time at which it applied.
     fn update_active_flag(&self, entry: &mut StoredRecord<R>, last_used: UnixMillis, now: UnixMillis) {
         let (family, is_active) = (entry.record.client().rule_family(), entry.record.ends_at() > now);
         match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
@@ -228,7 +230,7 @@ impl<R: Record> RecordTable<R> {
         version
     }
 
-    /// Accounts for an `entry` that leaves its shard.
+    /// Updates the table's bookkeeping for an `entry` that is removed from its shard.
     fn record_removal(&self, entry: &StoredRecord<R>, now: UnixMillis) {
         self.change_log().remove(&entry.version);
         self.len.fetch_sub(1, Relaxed);

@@ -33,8 +33,9 @@ impl Clients<'_> {
         self.limiter.table().meter(index).is_some()
     }
 
-    /// Counts a served `charge` for usage reports, if its rule is reported. `decision` is the rule's decision, which can be the
-    /// denial of a shadow rule. With a `reservation`, the cost is counted when that is settled.
+    /// Counts a served `charge` for usage reports, if its rule reports usage. `decision` is the rule's decision. It can be a
+    /// denial, because a shadow rule serves the requests that it denies. If a `reservation` is given, the cost is counted when
+    /// the reservation is settled.
     pub fn record_usage(
         self,
         charge: &Charge,
@@ -175,7 +176,7 @@ fn label_key(family: RuleId, id: RuleId) -> ClientId {
     ClientId::new(family, KeyHash(id.0.into()))
 }
 
-/// Returns the record ID of a [`MeterTierAndLimit`]. The default for all clients has the key zero.
+/// Returns the ID under which a [`MeterTierAndLimit`] is stored. A `key` of zero identifies the default record for all clients.
 fn meter_record_id(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
     ClientId::new(
         family,

@@ -1,4 +1,4 @@
-//! Loads the balance of a token bucket from the registers of the table, and saves it there.
+//! Loads and saves the balance of a token bucket, using companion rows (registers) in the counter table.
 
 use std::time::Duration;
 
@@ -31,7 +31,8 @@ impl<'a> Registers<'a> {
         balance
     }
 
-    /// Stores the level of `balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
+    /// Saves the bucket level of `balance` in the counter table in two cases: the balance needs a new reset epoch, or the level
+    /// has fallen since the last save and takes longer than `horizon` to refill.
     pub(crate) fn save_balance(
         self,
         balance: &mut Balance,
@@ -95,7 +96,8 @@ mod tests {
                 .save_balance(&mut balance, BUCKET_SHAPE, Duration::ZERO, now);
         }
 
-        /// Returns a node that has received the rows of both, which replication merges by their maximum.
+        /// Returns a replica with the rows of both `self` and `other`. Each row is merged by taking the maximum, as in
+        /// replication.
         fn merged_with(&self, other: &Self) -> Self {
             let joined = Self::with_charges(&[]);
             for Self(counters) in [self, other] {
@@ -114,7 +116,8 @@ mod tests {
         }
     }
 
-    /// Generates sequences of costs, debts that need a longer window class, and resets.
+    /// Generates sequences of bucket operations: ordinary costs, resets, and debts large enough to need a longer storage
+    /// window.
     fn any_charge_history() -> impl Strategy<Value = Vec<i64>> {
         vec(prop_oneof![0..40_i64, 0..2_000_i64, Just(-100_000)], 0..10)
     }

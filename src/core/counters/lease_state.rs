@@ -13,7 +13,7 @@ use crate::table::{RowRef, RowView};
 /// A snapshot of a row in gossip mode, with its lease.
 pub(crate) struct LeasedRow {
     pub(crate) view: RowView,
-    /// The limit, plus refunds, less the weight of the previous window.
+    /// The limit, plus refunded hits, minus the hits that still count from the previous window.
     pub(crate) effective_limit: u64,
     /// The explicit or implicit lease.
     pub(crate) lease: Lease,
@@ -64,7 +64,7 @@ impl Counters {
         self.lease_params.lease_scope_bits.store(scope.to_bits(), Relaxed);
     }
 
-    /// Returns the scope of leases, which says whether decisions are bound by them.
+    /// Returns the lease scope, which determines whether decisions must stay within their leases.
     #[inline]
     #[must_use]
     pub fn lead(&self) -> LeaseScope {
@@ -92,7 +92,8 @@ impl Counters {
         self.lease_params.last_wait_timeout_at.store(now.0, Relaxed);
     }
 
-    /// Sets whether leased hits in the first half of a limit are replicated only with the next tick.
+    /// Sets whether hits under a lease wait for the next gossip tick to be replicated while less than half of the limit is
+    /// used.
     pub(crate) fn set_leased_hit_batching(&self, batches: bool) {
         self.lease_params
             .batches_hits_below_half_limit

@@ -37,7 +37,7 @@ struct LeaseParams {
     lease_scope_bits: AtomicU64,
     /// The round-trip time to the slowest peer.
     round_trip_micros: AtomicU64,
-    /// Leased hits in the first half of a limit are replicated with the next tick.
+    /// Whether hits under a lease wait for the next gossip tick to be replicated while less than half of the limit is used.
     batches_hits_below_half_limit: AtomicBool,
     /// When a wait for a lease last timed out, in Unix milliseconds.
     last_wait_timeout_at: AtomicU64,
@@ -72,15 +72,15 @@ impl Counters {
         &self.wait_queues
     }
 
-    /// Returns the gossip thread's heartbeat, which shows until when the counts of peers are current.
+    /// Returns the gossip thread's heartbeat, which indicates whether this node's copy of the peers' counts is up to date.
     #[inline]
     #[must_use]
     pub fn pulse(&self) -> &Heartbeat {
         &self.heartbeat
     }
 
-    /// Returns how often the level of a token bucket was dropped because a table was full, so that the bucket may have refilled
-    /// early.
+    /// Returns how many times the level of a token bucket was dropped because a table was full. Such a bucket may have refilled
+    /// too early.
     #[must_use]
     pub fn bucket_levels_dropped(&self) -> u64 {
         self.table.dropped_level_count() + self.pools().dropped_level_count()

@@ -42,7 +42,7 @@ pub enum DenialReason {
     NoShare,
     /// There is no free capacity to track the key.
     Overflow,
-    /// Requests in flight hold the rest of the limit, and may still count against it.
+    /// The rest of the limit is held by requests in flight, whose final cost is not known yet.
     InFlight,
     /// A deny list or a ban rejects the client.
     DenyList,
@@ -84,7 +84,8 @@ pub struct WindowState {
     pub rule: usize,
     /// The period of the limit. For a bucket, the time that it takes to fill.
     pub period: Period,
-    /// The window. Unless [`WindowState::is_window`], only its end has a meaning: the time of the reset.
+    /// The window's time interval. If [`WindowState::is_window`] is false, only the end is meaningful, and is the time at which
+    /// the limit resets.
     pub window: Window,
     /// The most hits allowed in the window.
     pub limit: u64,
@@ -94,8 +95,8 @@ pub struct WindowState {
     pub reset_seconds: u64,
 }
 
-/// The limits other than windows that a [`WindowState`] can describe. Its fields are public API and cannot change, so the kind
-/// is encoded in the start of its window. Only the two functions of this type know the encoding.
+/// The kinds of limit, other than windows, that a [`WindowState`] can describe. That struct is public API and cannot get a new
+/// field, so the kind is encoded in its `window.start`. Only `encode` and `decode` know the encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub(crate) enum NonWindowKind {
@@ -122,27 +123,28 @@ impl NonWindowKind {
 }
 
 impl WindowState {
-    /// Returns whether it describes a fixed or sliding window.
+    /// Returns whether this state describes a fixed or sliding window.
     #[inline]
     #[must_use]
     pub fn is_window(&self) -> bool {
         NonWindowKind::decode(self.window).is_none()
     }
 
-    /// Returns whether it describes a token bucket: `limit` is the burst, and `remaining` the tokens.
+    /// Returns whether this state describes a token bucket. If so, `limit` is the burst size and `remaining` is the number of
+    /// tokens.
     #[must_use]
     pub fn is_bucket(&self) -> bool {
         NonWindowKind::decode(self.window) == Some(NonWindowKind::Bucket)
     }
 
-    /// Returns whether it describes a concurrency limit.
+    /// Returns whether this state describes a concurrency limit.
     #[must_use]
     pub fn is_concurrency(&self) -> bool {
         NonWindowKind::decode(self.window) == Some(NonWindowKind::Concurrency)
     }
 
-    /// Returns whether the admitted `charge` found this bucket full, or all of these slots free. Such a request records the
-    /// name of its key for operators.
+    /// Returns whether the bucket was full, or all concurrency slots were free, before `charge` was admitted. If so, the
+    /// request records the name of its key for operators.
     pub(crate) fn was_pool_unused_before(&self, charge: &Charge) -> bool {
         let cost = if self.is_bucket() {
             charge.hits.get().into()
@@ -152,13 +154,13 @@ impl WindowState {
         self.rule == charge.rule && !self.is_window() && self.remaining + cost >= self.limit
     }
 
-    /// Returns whether it describes an active ban.
+    /// Returns whether this state describes an active ban.
     #[must_use]
     pub fn is_ban(&self) -> bool {
         NonWindowKind::decode(self.window) == Some(NonWindowKind::Ban)
     }
 
-    /// Returns its name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
+    /// Returns the limit's name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
     #[must_use]
     pub fn label(&self) -> String {
         match NonWindowKind::decode(self.window) {
@@ -200,8 +202,8 @@ pub struct Decision {
     pub windows: SmallVec<[WindowState; 4]>,
     /// How urgently the counted rows must be replicated (see [`weir_rules::GossipSendThresholds::is_due`]).
     pub due: SyncAction,
-    /// Whether the request created a row, or was its first hit on this node. The caller then records the name of the key in
-    /// [`super::Limiter::names`].
+    /// Whether the request created a row, or was the first hit in a row on this node. If so, the caller records the name of the
+    /// key in [`super::Limiter::names`].
     pub created: bool,
     /// The rows that lack tokens, if nothing else stopped the request. Their limits are not known to be reached, so peers may
     /// have tokens to grant. Empty if the request was admitted, or if tokens would not help. See [`super::Limiter::want`].
@@ -210,7 +212,8 @@ pub struct Decision {
     pub reason: DenialReason,
 }
 
-/// The marker in [`Decision::short`] of a decision that has not begun, because a rule has limits other than windows.
+/// A placeholder entry in [`Decision::short`] that marks the request as not yet decided. It is used when a rule has limits
+/// other than windows.
 const UNDECIDED_MARKER: TokenShortfall = TokenShortfall {
     row: RowRef {
         slot: u32::MAX,

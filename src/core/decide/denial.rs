@@ -14,8 +14,8 @@ use crate::table::sliding::{self, AdjacentWindowUsage, WindowUsage};
 use crate::table::storage::slot::RowCounts;
 use crate::table::tokens::TokenShortfall;
 
-/// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
-/// nodes hold the tokens.
+/// The `Retry-After` for a request that was denied although the limit is not reached. This happens when requests in flight hold
+/// the remaining hits, or other nodes hold the tokens.
 const TRANSIENT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Whether a request fits one window.
@@ -107,7 +107,8 @@ pub(crate) fn build_denial(
     }
 }
 
-/// Adds the other rows in gossip mode to those that a request waits for, so that one round trip obtains all its leases.
+/// Adds the request's other gossip mode rows to the list of rows that it waits for, so that one round trip obtains all its
+/// leases.
 fn add_leased_rows_to_shortfall(
     checks: &[WindowCheck<'_>],
     counters: &Counters,
@@ -157,7 +158,7 @@ pub(crate) fn unused_lease_hits(
     WindowView::read(check, counters, now).unused_lease_hits(row)
 }
 
-/// Returns when the window of `check` has room again, if settled hits fill it.
+/// If final hits (not holds) fill the window of `check`, returns when the window has room again.
 pub(crate) fn fits_at(check: &WindowCheck<'_>, counters: &Counters, now: UnixMillis) -> Option<UnixMillis> {
     let view = WindowView::read(check, counters, now);
     let is_full = check.exceeds_limit(view.counts, view.quota)
@@ -222,8 +223,8 @@ impl<'a> WindowView<'a> {
         self.check.state(self.window, self.quota.limit, remaining, now)
     }
 
-    /// Returns whether the request fits this window. `stop` is how the window stopped the request earlier, if it did. Tokens
-    /// that have arrived since do not undo that denial, but the next decision will find them.
+    /// Returns whether the request fits this window. `stop` is the failure that this window caused earlier in the decision, if
+    /// any. That failure stands even if tokens have arrived since; the next decision can use them.
     fn check_request_fits(&self, counters: &Counters, stop: Option<ReserveFailure>) -> FitResult {
         if self.check.exceeds_limit(self.counts, self.quota) {
             return FitResult::Denied(self.reason_when_full(counters));
@@ -268,7 +269,8 @@ impl<'a> WindowView<'a> {
         }
     }
 
-    /// Returns whether the request would fit without the holds of the previous generation and of this one.
+    /// Returns whether holds from the previous generation of the hold row block the request. That is the case if such holds
+    /// exist, and the request would fit if all outstanding holds were refunded.
     fn waits_for_earlier_holds(&self, counters: &Counters) -> bool {
         let check = self.check;
         if !check.entry.has_holds {

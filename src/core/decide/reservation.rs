@@ -36,9 +36,10 @@ struct Hold {
 }
 
 enum HoldTarget {
-    /// The row of a usage report, which gets the cost and has no hold.
+    /// A usage report row. The final cost is added to it at settlement, and no hits are held in it before.
     UsageMeter(RowKey),
-    /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
+    /// A hold in a window. `row` stores the held hits, and `final_cost_row` receives the final cost. `carried` is the number of
+    /// hits that still count from the previous window.
     Window {
         row: RowKey,
         final_cost_row: RowKey,
@@ -107,7 +108,7 @@ impl Reservation {
     /// Adds the cost of `charge` to a meter `row` at settlement.
     pub(crate) fn add_usage_meter(&mut self, charge: &Charge, row: RowKey) {
         self.holds.push(Hold {
-            // It has no state in the decision.
+            // A usage meter has no entry in the decision's window states.
             window_state_index: usize::MAX,
             rule_index: charge.rule,
             hits: charge.hits,
@@ -122,7 +123,8 @@ impl Reservation {
         self.is_forwarded = true;
     }
 
-    /// Settles each hold at the value of `cost` for its rule index and hits. Returns whether replication must be woken.
+    /// Settles each hold. `cost` computes the final cost from the hold's rule index and held hits. Returns whether replication
+    /// must be woken.
     pub(crate) fn settle_holds(
         mut self,
         cost: impl Fn(usize, Hits) -> u64,

@@ -81,7 +81,7 @@ mod tests {
             );
             limiter.reset(0, CLIENT, NOW).unwrap();
             assert_eq!(count_admitted(&limiter, CLIENT, NOW), 3);
-            // The minute after is a window of its own; the day goes on.
+            // The next minute starts a new window, but the daily window keeps its count.
             assert_eq!(count_admitted(&limiter, CLIENT, UnixMillis(NOW.0 + 60_000)), 1);
         }
     }
@@ -106,7 +106,7 @@ mod tests {
         heard(CLIENT, 9);
         heard(CLIENT.after_resets(1), 2);
         assert_eq!(count_admitted(&limiter, CLIENT, NOW), 1);
-        // A peer reset it as well, before it heard.
+        // A peer also reset the client, before it received this node's reset.
         let resets = id.resets_of(CLIENT, window);
         let row = limiter.counters().find_or_insert(&resets, NOW).unwrap();
         limiter.counters().store_peers(row, 1);
@@ -120,7 +120,7 @@ mod tests {
         limiter.reset(0, CLIENT, NOW).unwrap();
         let others =
             |from: u128| (from..from + 500).map(|n| KeyHash(n.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c)));
-        // Ten tables full of others come by.
+        // Send requests from enough other clients to overflow the table many times.
         others(1).for_each(|key| {
             count_admitted(&limiter, key, NOW);
         });
@@ -138,7 +138,7 @@ mod tests {
         limiter
             .reset(0, CLIENT, NOW)
             .expect("one more of the same takes no room");
-        // They go with their window.
+        // Resets are removed when their window ends.
         let tomorrow = UnixMillis(NOW.0 + 86_400_000);
         limiter.counters().sweep_ended(tomorrow, u32::MAX);
         assert_eq!(limiter.counters().live_resets(), 0);
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn what_a_reset_client_counts_under_is_the_same_in_every_build() {
-        // Nodes of different versions count together only while these stand.
+        // Nodes of different versions share counts only if these values never change.
         assert_eq!(CLIENT.after_resets(0), CLIENT);
         assert_eq!(RuleId::RESETS.to_string(), "773a726573657473");
         let row = RuleId(7).resets_of(CLIENT, Period::Day.window_at(NOW));

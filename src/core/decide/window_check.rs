@@ -13,7 +13,8 @@ use crate::table::sliding::{self, WindowUsage};
 use crate::table::storage::slot::{AdmitResult, CountMode, LOCAL_COUNT_MAX, RowAdmitRequest, RowCounts};
 use crate::table::{InsertError, RowRef};
 
-/// The most retries of a check whose row group is closed because its clock is behind. After that, the decision starts over.
+/// The maximum number of retries when a check finds its row group closed, which happens if the check's timestamp is out of
+/// date. After the last retry, the decision starts over.
 const CLOSED_GROUP_RETRIES_MAX: u32 = 16;
 
 /// The check of one charge against one window.
@@ -30,7 +31,8 @@ pub(crate) struct WindowCheck<'a> {
 pub(crate) struct Quota {
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
-    /// The highest count allowed in this window: the limit, plus refunds, less the weight of the previous window.
+    /// The highest count allowed in this window: the limit, plus refunded hits, minus the hits that still count from the
+    /// previous window.
     pub(crate) count_max: u64,
 }
 
@@ -86,7 +88,7 @@ pub(crate) enum ReserveFailure {
 }
 
 impl CheckResult {
-    /// Marks the result as having created its row if an earlier attempt did.
+    /// Sets the result's row creation flag if `before` is true, which means that an earlier attempt created the row.
     fn merge_created(mut self, before: bool) -> Self {
         if let Self::Counted { created, .. } | Self::Rejected { created, .. } = &mut self {
             *created |= before;
@@ -105,8 +107,8 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// Tries to count or reserve the hits in the window. If a replica without a share lacks tokens, its fallback mode decides,
-    /// if it has one.
+    /// Tries to count or reserve the hits in the window. If this replica has no share and lacks tokens, the check is repeated
+    /// in the fallback mode, if one is configured.
     #[inline(always)]
     pub(crate) fn try_take(&self, counters: &Counters, taking: CountMode, now: UnixMillis) -> CheckResult {
         let result = self.try_count_in_mode(counters, taking, now, None);
@@ -167,7 +169,8 @@ impl WindowCheck<'_> {
             let request = self.row_lookup_request(counters, (group.window, group.fingerprint_salt()), quota);
             return match counters.admit(group, &request, taking, now) {
                 Ok((row, offer)) => self.to_result(row.slot, offer, (group.window, quota), row.created),
-                // Only groups of ended windows are closed, so this clock is behind. `row_group_at` looks the group up again.
+                // A group is closed only after its window has ended, so `now` is out of date. `row_group_at` looks the group
+                // up again.
                 Err(InsertError::GroupClosed) => continue,
                 Err(InsertError::Full) => self.decide_on_table_overflow(counters, group.window, mode, now),
             };
@@ -269,7 +272,8 @@ impl WindowCheck<'_> {
         quota
     }
 
-    /// Returns the runtime limit of the client. Bounded mode has allocated its tokens by the rule's limit.
+    /// Returns the client's runtime limit, if any. Returns `None` in bounded mode, where tokens are already allocated according
+    /// to the rule's limit.
     fn client_limit(&self, quota: Quota, counters: &Counters, now: UnixMillis) -> Option<u64> {
         let family = self.entry.override_family;
         let family = family.filter(|_| quota.mode != SyncMode::Bounded)?;
@@ -277,8 +281,8 @@ impl WindowCheck<'_> {
         store.window_limit(client, self.entry.period, now)
     }
 
-    /// Returns the highest allowed count of a `row` whose refunds and limit add up to the counter's maximum. Holds move to a
-    /// new row.
+    /// Returns the highest allowed count of `row` once its limit plus its refunds reaches the counter's maximum value. If the
+    /// window has holds, first tries to continue them in a new row.
     #[cold]
     fn count_max_when_saturated(
         &self,

@@ -14,7 +14,8 @@ use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
 use crate::table::RowView;
 use crate::table::schedule::WindowPolicy;
 
-/// The most keys that are listed for exceeding their limit, and how long after their window they stay listed.
+/// The maximum number of keys that the report lists for exceeding their limit. The next constant sets how long a key stays
+/// listed after its window.
 const OVER_ADMITTED_KEYS_MAX: usize = 32;
 const OVER_ADMITTED_KEY_AGE_MAX: Duration = Duration::from_secs(3_600);
 
@@ -173,8 +174,8 @@ impl OverAdmissionAudit {
         }
     }
 
-    /// Updates the report, once every row that expired by `ended_by` has been audited. A rule without recent traffic keeps only
-    /// its totals.
+    /// Updates the report. Call it after every row that expired by `ended_by` has been audited. For a rule without recent
+    /// traffic, the report keeps only the totals.
     pub(crate) fn update_report(&mut self, ended_by: UnixMillis) {
         let is_stale = self.report_stale_at.is_some_and(|at| at <= ended_by);
         if !std::mem::take(&mut self.has_unreported_changes) && !is_stale {
@@ -280,7 +281,7 @@ mod tests {
         assert_eq!(seen, (2, 1, 17, 10, 15));
 
         audit.audit_row(&build_row_view(1, 20, 5, 1), GOSSIP_POLICY);
-        // A straggler of the former window is in the sum, and in no window.
+        // A late row from the previous window counts in the totals, but not in any window's audit.
         audit.audit_row(&build_row_view(3, 10, 5, 2), LOCAL_POLICY);
         audit.update_report(UnixMillis(30));
         let report = audit.report();
@@ -324,7 +325,7 @@ mod tests {
             (worst.len(), worst[0].admitted, worst[1].admitted),
             (OVER_ADMITTED_KEYS_MAX, 505, 505)
         );
-        // The same one over and over hides nobody: its worst window stands for all of them.
+        // A key that exceeds its limit repeatedly is listed once, with its worst window, so it does not displace other keys.
         for (window, admitted) in (2..100).zip([600, 700, 650].into_iter().cycle()) {
             audit.audit_row(&build_row_view(1, window * 10, admitted, 0), LOCAL_POLICY);
         }
@@ -394,7 +395,7 @@ mod tests {
             let window = report.windows[0];
             (window.mode, window.limit, window.excess)
         };
-        // After its end nothing of it changes, be it stricter or looser.
+        // A change after the window has ended does not affect its audit, whether the change is stricter or looser.
         assert_eq!(
             seen(&audit_with_limiter_change(Local, 6, set(Gossip))),
             (Local, 20, 20)
@@ -411,7 +412,7 @@ mod tests {
             seen(&audit_with_limiter_change(Gossip, 6, limit("50/5s"))),
             (Gossip, 20, 20)
         );
-        // While it lasts, the looser one counts.
+        // After a change during the window, the audit uses the looser policy.
         assert_eq!(
             seen(&audit_with_limiter_change(Local, 2, set(Gossip))),
             (Local, 20, 20)

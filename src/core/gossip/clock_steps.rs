@@ -30,8 +30,8 @@ pub enum TimeNotice {
 #[derive(Debug, Default)]
 pub(crate) struct ClockUpdate {
     pub(crate) notices: Vec<TimeNotice>,
-    /// A change of the range of window ends whose rows are retained after they expire, because the wall clock may be set back
-    /// to them. `Some(None)` ends the retention.
+    /// A change to the retention of expired rows, if any. Rows whose window ends in the given range are retained, because the
+    /// wall clock may be set back to that time. `Some(None)` ends the retention.
     pub(crate) row_retention_change: Option<Option<Window>>,
 }
 
@@ -60,7 +60,8 @@ struct ForwardStep {
 }
 
 impl ForwardStep {
-    /// Returns the earliest window end that would matter again if the clock were corrected at `wall`.
+    /// Returns the earliest window end whose rows would be needed again if the forward step were undone at wall-clock time
+    /// `wall`.
     fn earliest_retained_window_end(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
         self.wall_time_before_step.max(wall.minus(self.size + 2 * grace))
     }
@@ -152,9 +153,9 @@ mod tests {
         assert_eq!(kept_from(10_000, 10_000), None);
         assert_eq!(kept_from(10_100, 17_100), Some(Some(8_000)));
         assert_eq!(kept_from(10_200, 17_200), None);
-        // Seven seconds, and what rows outlive their windows by.
+        // The retained range starts before the wall clock by the 7 s step plus twice the grace period.
         assert_eq!(kept_from(20_000, 27_000), Some(Some(16_000)));
-        // It is set right: what may come again is in progress.
+        // The clock is corrected. The retained range now includes the current windows.
         assert_eq!(kept_from(20_100, 20_100), Some(Some(9_100)));
         assert_eq!(kept_from(611_000, 611_000), Some(None));
     }

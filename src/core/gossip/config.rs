@@ -15,8 +15,8 @@ pub struct ReplicationConfig {
     pub frame_bytes_max: usize,
     /// The thresholds at which a change is pushed immediately or held back.
     pub significance: GossipSendThresholds,
-    /// The minimum number of replicas that the significance thresholds assume, so that the first node of a cluster to start
-    /// does not behave as if it were alone.
+    /// The minimum number of replicas assumed when the thresholds in `significance` are applied. It keeps the first node that
+    /// starts in a cluster from behaving as if it were alone.
     pub min_replicas: u32,
     /// Rows from peers are accepted if their window starts at most this far in the future.
     pub max_clock_skew: Duration,
@@ -29,8 +29,9 @@ pub struct ReplicationConfig {
     /// The number of urgent pushes allowed back to back after an idle period. With the default of 16, a client that sends
     /// requests to one node after another sees exact counts up to the limit.
     pub bursts: u32,
-    /// The size of the fixed set of peers that nonurgent changes are pushed to; digests reach the others. Urgent changes go to
-    /// all peers, at intervals that grow in proportion to the number of peers above this.
+    /// The number of peers that receive pushes of nonurgent changes. The set is fixed, and the remaining peers get those
+    /// changes through digests. Urgent changes go to all peers. With more peers than this number, the interval between urgent
+    /// pushes grows in proportion.
     pub push_fanout: usize,
     /// The number of peers that are sent a digest on each tick.
     pub digest_fanout: usize,

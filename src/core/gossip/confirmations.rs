@@ -27,12 +27,14 @@ impl UnloggedPeerCounts {
         self.row_peer_pairs.insert((row, peer));
     }
 
-    /// Records that a log contains the count of `subject` in `row`. Returns whether only a confirmation had reported it.
+    /// Records that a log contains the count of `subject` in `row`. Returns whether that count was previously known only from a
+    /// confirmation request.
     pub(crate) fn record_logged_count(&mut self, subject: OriginIndex, row: RowRef) -> bool {
         !self.row_peer_pairs.is_empty() && self.row_peer_pairs.remove(&(row, subject))
     }
 
-    /// Removes and returns the rows whose count the dead `peer` reported only in a confirmation, so that no log contains it.
+    /// Removes and returns the rows for which the dead `peer` reported its count only in a confirmation request. No log
+    /// contains these counts.
     pub(crate) fn take_unlogged_rows(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
         self.row_peer_pairs

@@ -1,7 +1,7 @@
-//! The heartbeat of the gossip thread, by which requests notice a stall of their node.
+//! The heartbeat of the gossip thread, which requests check to detect that this node has stalled.
 //!
-//! During a stall, peers keep counting and write off the node's leases. Requests that find no recent heartbeat therefore wait
-//! until the gossip thread has caught up. Other requests pay one load and one comparison.
+//! During a stall, peers keep counting and write off this node's leases. A request that finds no recent heartbeat therefore
+//! waits until the gossip thread has caught up. For all other requests, the check costs one load and one comparison.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -22,7 +22,7 @@ pub struct Heartbeat {
     resumed_at: AtomicU64,
 }
 
-/// Without a gossip thread, requests never wait.
+/// The default heartbeat never expires, so requests do not wait if there is no gossip thread.
 impl Default for Heartbeat {
     fn default() -> Self {
         Self {

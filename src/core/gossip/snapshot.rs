@@ -1,8 +1,8 @@
 //! Exports rows to a snapshot, and imports them after a restart.
 //!
 //! A snapshot holds the counts of this replica, and those received from others, at the time of writing. Counts only grow and
-//! merge by maximum, so any node may import a snapshot at any later time, any number of times. It confers no tokens: those of a
-//! replica were lost with it, or went to its successor.
+//! merge by maximum, so any node may import a snapshot at any later time, any number of times. Importing a snapshot restores no
+//! tokens of bounded mode: a stopped replica's tokens were either lost or handed to its successor.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use super::status::StateView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
-/// By this time after the start, peers have reported the rows that they hold, and this node must send the rest.
+/// How long this node waits after startup for peers to report their rows. It then sends the restored rows that no peer has
+/// reported.
 const PEER_REPORT_WAIT: Duration = Duration::from_secs(5);
 
 /// The restored rows sent per tick: at the default tick, 20,000 rows or one megabyte per second to each peer.
@@ -33,7 +34,7 @@ pub(crate) fn export_rows(
     let next = parts.counters.for_live_in(from, slots, |row, view| {
         let window = view.key.window;
         let is_short = Duration::from_millis(window.end.0 - window.start.0) < min_length;
-        // The rows of a client that was reset are found through its resets.
+        // Reset rows are included, because they are needed to find the rows of a client that was reset.
         let is_reported =
             || parts.counters.is_usage_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
         if view.until <= now || is_short && !(view.until > window.end && is_reported()) {

@@ -76,7 +76,7 @@ pub struct LogClaim {
     pub log: ReplicaId,
     /// The version up to which the log is held completely; for the local log, the newest version.
     pub confirmed: Version,
-    /// The version up to which the log is relayed completely to peers that lack it.
+    /// The version up to which this node can relay the log without gaps to a peer that lacks it.
     pub given: Version,
     /// Whether the log has entries at or below `given`.
     pub has_places: bool,
@@ -168,7 +168,7 @@ impl StateView<'_> {
         all.filter(|(_, hits)| *hits > 0).collect()
     }
 
-    /// Returns this replica's claim on each log, the local log first.
+    /// Returns how much of each version log this replica holds, the local log first.
     pub(crate) fn log_claims(self) -> Vec<LogClaim> {
         let claim = |(index, origin): (OriginIndex, &Origin)| {
             let log = self.logs.get(index);

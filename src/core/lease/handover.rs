@@ -20,7 +20,8 @@ impl Leases {
         mut status: GossipStatus,
         now: Now,
     ) -> StallActions {
-        // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
+        // Peers ignore a node that they consider dead. If this node resumed before they acknowledged its health, it would
+        // serve alone, like one side of a partition.
         status.is_caught_up &= !self.stall_detector.is_running() && self.peers.is_local_health_acked();
         let was_lagging = self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
         let settling = || self.peers.propagation_time();
@@ -57,12 +58,13 @@ impl Leases {
         self.stall_detector.has_socket_backlog(now.monotonic)
     }
 
-    /// Returns whether requests may use leases, which they may not right after a stall.
+    /// Returns whether requests may use leases. Leases are unusable right after a stall.
     pub(crate) fn are_usable(&self) -> bool {
         self.stall_detector.is_running()
     }
 
-    /// Returns and clears the flag that all counts must be pushed now, because the arbiters changed or this node began to lag.
+    /// Returns whether all counts must be pushed to peers now, and clears that flag. The flag is set when the arbiters change
+    /// or this node begins to lag.
     pub(crate) fn take_must_push_counts(&mut self) -> bool {
         std::mem::take(&mut self.must_push_counts)
     }
@@ -71,7 +73,8 @@ impl Leases {
         self.arbiter_change_count
     }
 
-    /// Drops all leases and ledgers after a stall, during which peers may have reassigned them and used another arbiter.
+    /// Drops all leases and ledgers after a stall. During the stall, peers may have switched to another arbiter and reassigned
+    /// this node's leases.
     fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.health.stall_count += 1;
         self.health.last_stall_at = Some(now.wall);

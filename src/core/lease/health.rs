@@ -93,8 +93,8 @@ impl LeaseHealth {
 }
 
 impl Leases {
-    /// Records an incident for a newly suspected `peer`. A peer that announced a lag is skipped: it reports that itself, or is
-    /// leaving.
+    /// Records an incident for a newly suspected `peer`, unless the peer has announced that it is lagging. Such a peer either
+    /// reports the lag itself or is leaving the cluster.
     pub(crate) fn record_arbiter_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
         let condition = self.peers.link(peer).map(Link::peer_health);
         let is_explained = self.peers.is_local_node_lagging() || condition == Some(NodeHealth::Lagging);

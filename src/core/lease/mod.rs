@@ -45,7 +45,8 @@ pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use pool::Permit;
 pub use window::participants::LeaseScope;
 
-/// The maximum exchanges between this node's holder and arbiter before frames from peers are processed again.
+/// The maximum number of message exchanges between this node's lease holder and its local arbiter before frames from peers are
+/// processed again.
 const LOOPBACK_ROUNDS_MAX: usize = 8;
 
 /// The set of nodes that support lease frames.
@@ -66,7 +67,7 @@ pub(super) struct Leases {
     request_wait_max: Duration,
     peers: Peers,
     stall_detector: StallDetector,
-    /// The arbiters as of the last review.
+    /// The arbiters at the time when leases were last reevaluated.
     arbiters: Arbiters,
     must_push_counts: bool,
     arbiter_change_count: u64,
@@ -79,7 +80,7 @@ pub(super) struct Leases {
     /// Whether the arbiters may have changed.
     may_have_new_arbiters: bool,
     has_legacy_peers: bool,
-    /// The incident history. The links and message counts are filled in when it is read.
+    /// The incident history. Its link states and message counts are filled in only when the health is queried.
     health: LeaseHealth,
 }
 
@@ -129,7 +130,8 @@ impl Leases {
         known.counters.set_lead(scope);
     }
 
-    /// Handles a frame from the live peer `sender`. The caller first creates the rows that it recalls, if the table has space.
+    /// Handles a lease frame from the live peer `sender`. The caller must first create the rows that the frame recalls, if the
+    /// table has space.
     pub(super) fn handle_frame(
         &mut self,
         known: KnownState<'_>,
@@ -147,7 +149,7 @@ impl Leases {
             || self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
         let peers = &mut self.peers;
         if peers.handle_frame_header(sender, frame, is_behind, known.origins, now.monotonic) {
-            // Grants in this frame are void if its sender has ceased to arbitrate.
+            // The sender may no longer be an arbiter, in which case the grants in this frame are void.
             self.reevaluate_all_leases(known.counters, now);
         }
         for (key, message) in &frame.messages {
@@ -216,7 +218,7 @@ impl Leases {
         self.pools.handle_shutdown(cx);
     }
 
-    /// Returns and clears the flag that the bucket levels just saved must be pushed now.
+    /// Returns whether newly saved bucket levels must be pushed to peers now, and clears that flag.
     pub(super) fn take_must_push_levels(&mut self) -> bool {
         std::mem::take(&mut self.pools.must_push_bucket_levels)
     }
@@ -256,7 +258,7 @@ impl Leases {
 
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         let allocation = if self.is_allocation_paused {
-            // After a stall the detector sets the time.
+            // While this node recovers from a stall, the stall detector's timer applies instead.
             self.stall_detector.is_running().then_some(self.grants_resume_at)
         } else {
             let windows = self.windows.ledgers.poll_timeout();
@@ -274,7 +276,7 @@ impl Leases {
         timers.into_iter().flatten().min()
     }
 
-    /// Reevaluates all leases after the members, their conditions or the arbiters may have changed.
+    /// Reevaluates all leases after a possible change of the members, their health or the arbiters.
     fn reevaluate_all_leases(&mut self, counters: &Counters, now: Now) {
         self.may_have_new_arbiters = false;
         let arbiters_changed = self.update_arbiters(now);
@@ -286,7 +288,7 @@ impl Leases {
     /// Completes the work that the last events have caused, and queues the resulting frames.
     pub(super) fn flush(&mut self, known: KnownState<'_>, outbox: &mut Outbox, now: Now) {
         if self.stall_detector.is_draining_socket(now.monotonic) {
-            // The first frame after a stall must state the resulting condition.
+            // Send nothing until the socket is drained: the first frame after a stall must carry this node's updated health.
             return;
         }
         if self.may_have_new_arbiters {

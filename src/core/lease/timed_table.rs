@@ -4,11 +4,12 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::Hash;
 use std::time::Duration;
 
-/// A map with one optional timer per entry. Iteration is in key order or does not affect results, so simulations repeat.
+/// A map with one optional timer per entry. Wherever iteration order affects results, entries are visited in key order, so
+/// simulations are deterministic.
 pub(crate) struct TimedTable<K, V> {
     entries: HashMap<K, Box<TimedEntry<V>>>,
     timers: BTreeSet<(Duration, K)>,
-    /// Each key once, with a time at or before its last use.
+    /// The queue for finding idle entries. Each key appears once, with a time no later than its last use.
     keys_by_last_use: VecDeque<(Duration, K)>,
 }
 
@@ -55,7 +56,8 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
         &mut tracked.value
     }
 
-    /// Returns the value of `key`, creating it if necessary. It stays until [`TimedTable::remove`], however idle.
+    /// Returns the value of `key`, creating it if necessary. The entry never expires as idle, and stays until
+    /// [`TimedTable::remove`] is called.
     pub(crate) fn get_or_insert(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
             Box::new(TimedEntry {

@@ -15,8 +15,8 @@ use super::mode::{ModeAnnouncement, ModeVersion};
 use crate::bounded::{HandoffRecord, MemberInfo, RosterRecord};
 use crate::replica::{NodeId, ReplicaId};
 
-/// How long a vanished node still counts as sharing the limits. It is longer than a restart, so that the node count that
-/// divides the significance threshold does not change with every flap.
+/// How long a vanished node still counts as sharing the limits. The period is longer than a restart, so the node count stays
+/// stable when a node flaps. That count divides the significance threshold.
 const DEAD_NODE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// How long a replica is retained after it was first seen dead, even if membership has dropped it. The admin API lists it, and
 /// this node keeps contacting it, because it may only be partitioned.
@@ -116,8 +116,8 @@ pub struct ClusterView {
     pub superseded: bool,
     /// The number of roster and handoff records that could not be parsed since startup.
     pub malformed_records: u64,
-    /// The reasons that each live node reports for not accepting requests; none if it accepts some. Nodes of the first release
-    /// do not report them.
+    /// For each live node, the reasons why it accepts no requests. There are no reasons if the node accepts any requests. Nodes
+    /// of the first release do not report reasons.
     pub lacking: BTreeMap<ReplicaId, Vec<String>>,
 }
 

@@ -28,7 +28,7 @@ pub struct ModeVersion {
     /// If bounded mode is or was involved, the mode applies to windows that start after this time. Otherwise it applies
     /// immediately, and this is 0.
     pub from: UnixMillis,
-    /// The windows that are in bounded mode because of earlier modes.
+    /// The windows that remain in bounded mode because an earlier version set that mode.
     pub bounded: Option<WindowRange>,
 }
 
@@ -153,7 +153,8 @@ impl ModeVersion {
         }
     }
 
-    /// Returns the earlier bounded windows if a node in the mode `previous` does not treat all of them as bounded.
+    /// Returns the range of windows that earlier versions put in bounded mode. Returns `None` if a node in the mode `previous`
+    /// already treats all of them as bounded.
     fn bounded_windows_missed_by(self, previous: Self) -> Option<WindowRange> {
         let announced = self.bounded?;
         match previous.bounded_windows_until(announced.until) {

@@ -15,7 +15,7 @@ pub enum CapacityLoss {
     CounterRejected,
     /// A counter was not created, because too many windows are in use.
     WindowRejected,
-    /// Hits and their refunds have added up to the largest count, so a key is denied below its limit.
+    /// A counter reached its maximum value because hits and refunds both only grow, so a key is denied below its limit.
     CountSaturated,
     /// A replica and its counts were ignored, because too many are known.
     ReplicaIgnored,

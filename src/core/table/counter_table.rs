@@ -24,7 +24,7 @@ pub struct CounterTable {
     pub(super) policies: Policies,
     pub(super) tokens: TokenState,
     pub(super) companion_rows_in_use: CompanionRowsInUse,
-    /// The last recorded wall-clock time in Unix milliseconds. It dates rule changes, which carry no time.
+    /// The last recorded wall-clock time in Unix milliseconds. Used as the timestamp of rule changes, which carry none.
     last_recorded_time_ms: AtomicU64,
     /// Whether rows in local mode are replicated too, for auditing.
     audits_local_mode: AtomicBool,
@@ -35,10 +35,11 @@ pub struct CounterTable {
 
 /// The most attempts of an operation whose row is concurrently removed.
 pub(super) const ROW_RACE_ATTEMPTS_MAX: u32 = 64;
-/// The time after the end of a window at which a sweep removes its rows. Normally replication removes them once peers can no
-/// longer send them, but not in local mode or without peers.
+/// The time after the end of a window at which a sweep removes the window's rows. Replication normally removes these rows once
+/// peers can no longer send them. The sweep is needed in local mode and on a node without peers.
 const ENDED_WINDOW_SWEEP_DELAY: Duration = Duration::from_secs(10);
-/// The slots swept for each new window. This takes about 10 µs, and covers a million rows in 512 windows.
+/// The number of table slots swept each time a window is created. One sweep takes about 10 µs, and 512 sweeps cover a million
+/// rows.
 const SLOTS_PER_SWEEP: u32 = 4096;
 
 impl CounterTable {
@@ -218,8 +219,8 @@ impl CounterTable {
         if !share.is_final {
             self.tokens.record_row_awaiting_share(row, group.window.start);
         }
-        // `CounterTable::apply_shares` increments the round and then reads the rows; this function has created and listed the
-        // row and now reads the round. At least one of the two sees the other's write.
+        // `CounterTable::apply_shares` increments the share version and then reads the rows. This function has published the
+        // row and now reads the share version. At least one of the two sees the other's write.
         if self.tokens.share_version() != round {
             let again = self.initial_share(group, key).map_or(0, |share| share.hits);
             self.raise_allowance_and_wake(row, share.hits, again);
@@ -250,7 +251,7 @@ impl CounterTable {
         let has_reports = next.values().any(|schedule| schedule.report_period.is_some());
         self.policies.replace_schedules(next, self.last_recorded_time());
         if has_reports {
-            // A report that is enabled during a window covers that window.
+            // If usage reporting is enabled during a window, the report includes that window.
             self.rows.groups().for_each(|group| {
                 if group.rule == RuleId::RESETS || self.is_usage_reported(group.rule) {
                     group.extend_expiry(self.window_expires_at(group.rule, group.window));

@@ -87,7 +87,8 @@ impl Policies {
     /// Returns when the rows of `window` expire: at its end or, for sliding or reported windows, at the end of the next one.
     pub(super) fn window_expires_at(&self, rule: RuleId, window: Window) -> UnixMillis {
         if rule.companion_row_kind() == Some(CompanionKind::ServedHits) {
-            // Its rule may be gone. The next month or day is at most an eighth longer.
+            // The window's rule may have been removed, so estimate the end of the next window. The next month or day is at
+            // most an eighth longer than this one.
             return window.end.plus(window.end.since(window.start) * 9 / 8);
         }
         let schedules = self.current.load();

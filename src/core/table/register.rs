@@ -1,8 +1,10 @@
-//! Replicated points in time: the end of a ban, and the time at which a token bucket is full.
+//! Registers, which are replicated points in time: the end of a ban, and the time at which a token bucket is full.
 //!
-//! Each is a companion row whose value is the maximum of the replicas' counts, so gossip, catch-up and snapshots carry it.
-//! A register is written to a window that starts at a multiple of its class's length and lasts two lengths. Any time up
-//! to one length ahead therefore fits, and readers look in two windows.
+//! A register is stored as a companion row, and its value is the maximum of the replicas' counts. Gossip, catch-up and
+//! snapshots therefore carry registers like other rows.
+//!
+//! Each register belongs to a length class, which defines a duration L. The register is written to a window that starts at a
+//! multiple of L and lasts 2L. Any time up to L ahead fits in that window. The windows overlap, so readers look in two of them.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -14,10 +16,11 @@ use super::storage::register_format::{
     LEVEL_EPOCH_START_BITS, LEVEL_VERSION_MAX, TIME_BITS, TIME_MAX, WindowLengthClass, bucket_full_at,
 };
 
-/// The bans of one rule in one window take at most the table's capacity divided by this.
+/// Limits the bans of one rule in one window to `capacity / BAN_CAPACITY_DIVISOR` rows of the table.
 const BAN_CAPACITY_DIVISOR: u32 = 8;
 
-/// The replicated level of a bucket. Its order is the merge rule: the later epoch wins, and within it the emptier bucket.
+/// The replicated fill level of a token bucket. Merging two levels keeps the greater one: the level with the later epoch or, if
+/// the epochs are equal, the emptier level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct BucketLevel {
     /// The approximate time of the last reset or rate change, in milliseconds.
@@ -25,7 +28,7 @@ pub(crate) struct BucketLevel {
     pub(crate) full_at: UnixMillis,
 }
 
-/// The registers of one key under one limit.
+/// A handle to the replicated ban and token bucket level of one key under one limit.
 #[derive(Clone, Copy)]
 pub(crate) struct Registers<'a> {
     pub(crate) counters: &'a CounterTable,
@@ -73,7 +76,8 @@ impl Registers<'_> {
         }
     }
 
-    /// Returns the level of a bucket: the maximum over all length classes, each of which is a lower bound.
+    /// Returns the level of the key's token bucket. Levels can be stored in windows of several length classes. Each stored
+    /// level is a lower bound, so the result is their maximum.
     pub(crate) fn bucket_level(self, now: UnixMillis) -> BucketLevel {
         let classes = self.counters.level_length_classes().classes_in_use(now);
         classes.fold(BucketLevel::default(), |all, class| {
@@ -100,7 +104,8 @@ impl Registers<'_> {
         })
     }
 
-    /// Begins an epoch in each class whose level is emptier than `full_at`.
+    /// Resets the token bucket so that it is full at `full_at`. Begins a new epoch in each window length class whose stored
+    /// level would be full later than that.
     pub(crate) fn begin_reset_epoch(self, full_at: UnixMillis, now: UnixMillis) {
         for class in self.counters.level_length_classes().classes_in_use(now) {
             if self.bucket_level_in_class(class, now).full_at > full_at.max(now) {
@@ -111,7 +116,8 @@ impl Registers<'_> {
 
     /// Records that a bucket which fills in `fill_time` is not full before `full_at`.
     pub(crate) fn lower_bucket_level(self, full_at: UnixMillis, fill_time: Duration, now: UnixMillis) {
-        // Version 0.4.0 reads only the class of the fill time. A debt can outlast its window.
+        // Always write to the length class of the fill time, because version 0.4.0 reads no other class. A bucket in debt may
+        // be full only after that window ends, and is then also written to a longer class.
         let class = WindowLengthClass::covering(fill_time);
         self.write_bucket_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {

@@ -1,4 +1,5 @@
-//! The operations that replication performs on rows. It calls from one thread at a time, and blocks no request thread.
+//! The operations that replication performs on rows. They are called from one thread at a time, and never block a request
+//! thread.
 
 use std::sync::Arc;
 
@@ -103,7 +104,7 @@ impl CounterTable {
         }
     }
 
-    /// Adds `hits` to the sum of the peers' rows, on top of the count that `row` inherited.
+    /// Adds `hits` to the peers' count of `row`. Any count that the row inherited from an evicted row is kept.
     pub(crate) fn add_peer_hits(&self, row: RowRef, hits: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.add_peer_hits(row.epoch, hits);
@@ -144,14 +145,14 @@ impl CounterTable {
             .visit_slot_range(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
-    /// Removes a row whose window and grace period have ended, unless a decision holds a reservation in it. In bounded mode, no
-    /// row of a window that ended by then receives tokens afterward.
+    /// Removes a row whose window and grace period have ended, unless a decision holds a reservation in the row. After a
+    /// bounded mode row is removed, windows that end no later than its window receive no more tokens.
     pub(crate) fn remove_row(&self, row: RowRef) {
         self.rows.remove_if_unreserved(row);
     }
 
-    /// Retains the rows of windows that ended within `ends`, replacing any earlier range. The wall clock jumped over those
-    /// windows, and may be set back.
+    /// Keeps the rows of windows that ended within `ends`, replacing any earlier range. This is used when the wall clock has
+    /// jumped past those windows, because the clock may be set back again.
     pub(crate) fn retain_ended_windows(&self, ends: Option<Window>) {
         self.rows.retain_ended_windows(ends);
     }
@@ -161,8 +162,9 @@ impl CounterTable {
         self.rows.is_window_retained(end)
     }
 
-    /// Removes a row of a future window, which was counted while the wall clock was ahead. A row that may have tokens stays,
-    /// because its window would otherwise start without any. Returns whether it was removed.
+    /// Removes a row of a future window, created while the wall clock was ahead. Returns whether the row was removed.
+    ///
+    /// A row that may have tokens is kept, because removing it would make its window start without tokens.
     pub(crate) fn remove_future_row(&self, row: RowRef) -> bool {
         let is_removable = self
             .rows

@@ -22,11 +22,12 @@ pub struct WindowPolicy {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PolicySchedule {
     newest_policy: WindowPolicy,
-    /// The time after which new windows have the `newest` policy.
+    /// Windows that start after this time use `newest_policy`.
     newest_policy_starts_after: UnixMillis,
-    /// The policies of windows that start at or before `from`: oldest first, at most [`EARLIER_POLICIES_MAX`].
+    /// The policies of windows that start at or before `newest_policy_starts_after`, oldest first. Holds at most
+    /// [`EARLIER_POLICIES_MAX`] entries.
     earlier_policies: SmallVec<[EarlierPolicy; 1]>,
-    /// The period, if windows slide, so that each also counts toward the next.
+    /// The window period if the rule has sliding windows, where each window's hits also count toward the next window.
     pub(crate) sliding_period: Option<Period>,
     /// The period, if usage is reported: every count is replicated, and each window is kept until the next one ends.
     pub(crate) report_period: Option<Period>,
@@ -35,18 +36,19 @@ pub(crate) struct PolicySchedule {
     pub(crate) row_role: RowRole,
 }
 
-/// The meaning of the rows of a schedule.
+/// The kind of value that the rows of a schedule count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowRole {
     /// Admitted hits.
     AdmittedHits,
     /// Hits of which some may have been refunded, or counted beyond the limit.
     RefundableHits,
-    /// The costs that responses have reported. Requests are admitted by the row of their holds.
+    /// The rows count the costs that responses have reported. Admission is decided on a separate row, which counts provisional
+    /// hits (holds).
     SettledCosts,
-    /// The holds of the rows of this ID. They are refundable.
+    /// The rows count provisional, refundable hits (holds) for the rule with this ID.
     HeldHitsOf(RuleId),
-    /// Other companions of the rows of this ID.
+    /// The rows store companion data other than holds, such as refunds, for the rule with this ID.
     CompanionRowOf(RuleId),
 }
 
@@ -57,8 +59,8 @@ struct EarlierPolicy {
     applies_until: UnixMillis,
 }
 
-/// The most earlier policies retained. They expire with their windows, so only frequent mode changes under year-long windows
-/// reach this.
+/// The maximum number of earlier policies that a schedule keeps. A policy expires with its windows, so this bound is reached
+/// only if the mode changes often and windows last a year.
 const EARLIER_POLICIES_MAX: usize = 16;
 /// The largest assumed clock skew. Policies are retained for windows that ended up to this long before a change.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
@@ -295,7 +297,7 @@ mod tests {
             change_policy_at_second(&planned, GOSSIP_POLICY, 98),
             PolicySchedule::from(GOSSIP_POLICY)
         );
-        // Heard of again, it holds when it was to hold.
+        // Repeating the change does not postpone the time at which it takes effect.
         assert_eq!(change_policy_at_second(&planned, BOUNDED_POLICY, 105), planned);
     }
 
@@ -313,8 +315,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is changed, and however often: a bounded window stays bounded, its limit never rises, and
-        /// no window becomes bounded after it started.
+        /// After any sequence of policy changes, a started bounded window stays bounded and its limit never rises. No window
+        /// becomes bounded after it has started.
         #[test]
         fn a_started_window_keeps_what_was_promised_for_it(
             changes in proptest::collection::vec((0usize..3, 1u64..9, 0u64..40_000), 1..60),

@@ -29,9 +29,9 @@ pub(crate) struct SlidingRequest {
 
 /// Returns the hits of the `previous` window that still count for `request` in `window` at `now`.
 ///
-/// Requests are discrete, so the weighted count can be up to one request too high, which would deny a client below the
-/// rate. Always subtracting that request would let a limit of 1 admit two around a window boundary. The time of the last
-/// hit decides.
+/// Requests are discrete, so the time-weighted count can be up to one request too high. That would deny a client that is below
+/// the permitted rate. However, always subtracting one request would let a limit of 1 admit two requests around a window
+/// boundary. The time of the last hit therefore determines how much is subtracted.
 pub(crate) fn carryover_hits(
     previous: WindowUsage,
     request: SlidingRequest,
@@ -50,7 +50,8 @@ pub(crate) fn carryover_hits(
     )
 }
 
-/// Returns the most that the weighted count may be lowered: nothing if the `previous` hits came faster than the rate.
+/// Returns the maximum number of hits that may be subtracted from the weighted count of the `previous` window. This is the
+/// request's cost, or zero if the hits in that window came faster than the permitted rate.
 fn carryover_discount_max(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
     // The time of the last hit is stored rounded down.
     let last_hit = previous.last_hit_offset_ms + length / LAST_HIT_OFFSET_MAX;
@@ -261,7 +262,7 @@ mod tests {
             [1_000, 1_001, 1_100, 1_500, 1_999, 2_000].map(at),
             [10, 10, 9, 5, 1, 0]
         );
-        // Where the product passes 64 bits.
+        // The intermediate product exceeds 64 bits in this case.
         let year = Window {
             start: UnixMillis(0),
             end: UnixMillis(31_622_400_000),
@@ -288,7 +289,7 @@ mod tests {
     }
 
     proptest! {
-        /// The promise of the module, by counting what was admitted when.
+        /// Checks the module's bound on admitted hits per interval, using the time of each admission.
         #[test]
         fn no_stretch_admits_more_than_its_length_allows(
             limit in 1u64..60,
@@ -298,7 +299,7 @@ mod tests {
             let mut admitted: Vec<(u64, u64)> = Vec::new();
             let mut now = 0;
             for (pause, hits) in requests {
-                // Bursts are what the bound is about.
+                // Send many requests without a pause, because bursts are the worst case for the bound.
                 now += if pause < 300 { 0 } else { pause };
                 if now >= 399 * WINDOW_MS {
                     break;
@@ -329,7 +330,7 @@ mod tests {
             }
         }
 
-        /// What a denied client is told is true to the millisecond.
+        /// The retry time reported to a denied client is accurate to the millisecond.
         #[test]
         fn a_request_fits_when_it_is_said_to_and_not_before(
             (limit, previous, current, hits) in (1u64..1_000)

@@ -23,11 +23,11 @@ pub struct TokenShortfall {
     pub hits: u64,
 }
 
-/// The most shortfalls queued for replication. A request queues one or two rows and then waits some milliseconds, so this
-/// covers more than a thousand waiting requests.
+/// The capacity of the queue of token shortfalls. A request queues one or two rows and then waits a few milliseconds, so this
+/// is enough for more than a thousand waiting requests.
 const QUEUED_TOKEN_SHORTFALLS_MAX: usize = 4096;
-/// The most rows listed as created before their share was known. They belong to requests that arrive while the roster is being
-/// decided, which usually takes a millisecond.
+/// The capacity of the list of rows that were created before their share of tokens was known. Such rows are created only while
+/// the roster is being decided, which usually takes a millisecond.
 const ROWS_AWAITING_SHARE_MAX: usize = 4096;
 
 /// The tokens that a new row starts with.
@@ -74,7 +74,8 @@ impl TokenState {
     /// Returns the currently known share for a new row of `key`.
     pub(super) fn initial_share(&self, limit: u64, key: KeyHash, window: Window) -> InitialShare {
         let shares = self.share_source.load();
-        // In this order, a share that is decided between the two calls only causes an unnecessary list entry.
+        // Call `is_decided` before `share`. If the share is decided between the two calls, the row is merely listed as
+        // awaiting a share that it already has.
         let is_decided = shares.is_decided(window.start);
         let hits = shares.share(limit, key, window);
         InitialShare {
@@ -132,7 +133,7 @@ impl CounterTable {
     /// their waiting requests. Call it once [`Shares`] covers those windows. No row is missed, because a row that is being
     /// created queries [`Shares`] again.
     pub(crate) fn apply_shares(&self, start: UnixMillis, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
-        // A row that this misses was listed after the round began, so its creator reads the share again.
+        // A thread that lists a row too late for the loop below sees this new version, and reads the share again.
         self.tokens.bump_share_version();
         let mut raise = |row: RowRef, view: &RowView| {
             if view.bounded && view.key.window.start == start {
@@ -142,8 +143,8 @@ impl CounterTable {
         for row in self.tokens.take_rows_awaiting_share() {
             let Some(view) = self.view(row) else { continue };
             raise(row, &view);
-            // An earlier window that is still undecided may stay so until it ends. Its rows leave the list to make room, and a
-            // full scan finds them if it is decided.
+            // An earlier window may stay undecided until it ends, so drop its rows from the list to make room. If that window
+            // is decided later, a full scan finds them.
             if view.key.window.start > start {
                 self.tokens.record_row_awaiting_share(row, view.key.window.start);
             } else if view.key.window.start < start {
@@ -190,7 +191,8 @@ impl CounterTable {
         Some(given)
     }
 
-    /// Consumes `hits` tokens of `row`, even beyond its allowance, for hits that others spent before it had tokens.
+    /// Consumes `hits` tokens of `row`, even beyond its allowance. This accounts for hits that other replicas admitted before
+    /// the row had tokens.
     pub(crate) fn consume_tokens(&self, row: RowRef, hits: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.add_to_local_count(row.epoch, hits);

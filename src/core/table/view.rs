@@ -6,8 +6,8 @@ use weir_rules::{RowKey, SyncMode, UnixMillis};
 /// returns `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RowRef {
-    /// The index of the slot. There are a quarter more slots than [`crate::counters::Counters::capacity`], so that most rows
-    /// find their home slot vacant.
+    /// The index of the slot. The table has 25% more slots than [`crate::counters::Counters::capacity`], so that the preferred
+    /// slot of a new row is usually vacant.
     pub slot: u32,
     /// The number of rows that the slot has held, which distinguishes this row from later ones.
     pub epoch: u32,
@@ -41,8 +41,8 @@ pub struct RowView {
     pub limit: Option<u64>,
     /// The sync mode of the row's window; `None` if this node has no such rule.
     pub mode: Option<SyncMode>,
-    /// Whether the row is to be replicated now: its rule is in gossip or bounded mode, or unknown here, or local mode is
-    /// audited.
+    /// Whether the row must be replicated. This is true if its rule is in gossip or bounded mode, is unknown to this node, or
+    /// is in local mode with auditing enabled.
     pub replicated: bool,
     /// Whether the row's rule is in bounded mode.
     pub bounded: bool,
@@ -73,7 +73,7 @@ impl RowView {
     }
 }
 
-/// The table is at capacity, and no eviction candidate may be evicted.
+/// The error returned when the table is at capacity and no row can be evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the counter table is full")]
 pub struct TableFull;

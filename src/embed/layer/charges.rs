@@ -155,7 +155,8 @@ impl LayerRule {
             KeySource::Header(name) => {
                 let mut values = request.headers.get_all(name).iter();
                 match values.next() {
-                    // Conflicting values are no key: a client could otherwise vary the one that the application ignores.
+                    // Treat conflicting header values as a missing key. Otherwise a client could evade the limit by varying a
+                    // value that the application ignores.
                     Some(first) if values.all(|other| other == first) => {
                         return Ok(Some(self.rule.hash_header_key(first.as_bytes())));
                     }

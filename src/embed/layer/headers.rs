@@ -59,7 +59,8 @@ impl HeaderSink for HeaderMapSink<'_> {
     }
 }
 
-/// Returns a value whose clones neither allocate nor count references. Each configured limit is leaked once per process.
+/// Returns `limit` as a static header value, which can be cloned without allocation or reference counting. The text of each
+/// configured limit is leaked once per process.
 fn interned_limit_value(limit: u64) -> HeaderValue {
     static INTERNED_LIMIT_TEXTS: Mutex<BTreeMap<u64, &str>> = Mutex::new(BTreeMap::new());
     let mut texts = INTERNED_LIMIT_TEXTS

@@ -50,7 +50,7 @@ impl<'a> Rejection<'a> {
         self.request
     }
 
-    /// Returns the status that [`RateLimitLayer`](super::RateLimitLayer) lists for the cause.
+    /// Returns the HTTP status of the rejection. [`RateLimitLayer`](super::RateLimitLayer) documents the status for each cause.
     #[must_use]
     pub fn status(&self) -> StatusCode {
         self.response_template.status
@@ -84,7 +84,8 @@ impl<'a> Rejection<'a> {
         response
     }
 
-    /// Returns the response of `handler` with the rule's `denied.headers`. gRPC clients always get a status instead.
+    /// Builds the response with `handler`, and adds the rule's `denied.headers`. For a gRPC request, a gRPC error status
+    /// replaces the handler's response.
     pub(super) fn respond<B: Default>(&self, handler: &impl RejectionHandler<B>) -> Response<B> {
         let mut response = if grpc::is_grpc(&self.request.headers) {
             let mut response = Response::default();
@@ -99,7 +100,7 @@ impl<'a> Rejection<'a> {
         response
     }
 
-    /// Repeats the `Retry-After` of `response` for clients that ignore that header.
+    /// Copies the `Retry-After` delay of `response` into a second header, for clients that ignore `Retry-After`.
     pub(super) fn add_retry_hint<B>(&self, response: &mut Response<B>) {
         let (headers, is_grpc) = (response.headers_mut(), grpc::is_grpc(&self.request.headers));
         let seconds = headers

@@ -180,7 +180,7 @@ mod tests {
         assert!(!objects("partition:2s..10s", 2) && objects("partition:2s..11s", 2));
         assert!(!objects("kill:2@9s", 2) && objects("kill:3@9s", 2) && objects("kill:1@10s", 2));
         assert!(objects("kill:1@1s", 1) && objects("loss:1%", 1));
-        // Each by itself could happen.
+        // Each kill is valid alone, but killing the same node twice is not.
         assert!(!objects("kill:1@1s,kill:2@2s", 3) && objects("kill:1@1s,kill:1@2s", 3));
         assert!(objects("kill:1@1s,kill:2@2s", 2));
     }

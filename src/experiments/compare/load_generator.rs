@@ -66,8 +66,8 @@ struct ConnectionPool {
 }
 
 impl LoadGenerator {
-    /// Returns a generator for the nodes at `addresses`, whose limit has the key `count_by` and windows of `period`. Up to
-    /// `in_flight_by_client` requests wait for a slow upstream.
+    /// Returns a generator for the nodes at `addresses`, whose limit counts by `count_by` in windows of `period`. `in_flight`
+    /// is the number of extra connections per node for requests that wait for a slow upstream.
     pub(crate) fn new(addresses: Vec<String>, count_by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| ConnectionPool {
             address,
@@ -173,7 +173,7 @@ fn client_path_and_headers(client: u32, count_by: &CountBy) -> (String, HeaderMa
                 headers.insert("x-forwarded-for", address.expect("digits and dots"));
             }
             CountBy::Path => path.push_str(&name),
-            // The same for every client.
+            // With any other `count_by`, all clients have the same key.
             _ => {}
         }
     }

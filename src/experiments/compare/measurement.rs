@@ -76,7 +76,8 @@ pub(crate) struct ModeResult {
 }
 
 impl ModeResult {
-    /// Returns the limit of all clients in one window, or the admissions of an exact limiter if there are no windows.
+    /// Returns the sum of all clients' limits for one window. If the limit has no windows, returns the number of requests that
+    /// an exact limiter would admit.
     pub(crate) fn total_limit(&self) -> u64 {
         match self.windows {
             0 => self.tally.exact_limiter_admitted(),
@@ -133,7 +134,8 @@ async fn try_measure_mode(
     run
 }
 
-/// Switches to `contestant` or waits for it if necessary, and returns the time from which new windows use it.
+/// Switches the cluster to the mode `contestant`, or waits until that mode is ready, if necessary. Returns the time from which
+/// new windows use the mode.
 async fn prepare_mode(
     contestant: ComparedMode,
     args: &CompareArgs,

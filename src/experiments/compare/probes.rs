@@ -15,8 +15,10 @@ use weir_telemetry::clock::wall_clock;
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
-/// The most pairs of requests with and without the limit. The first pairs warm up connections and caches. A slow machine
-/// exceeds [`LATENCY_PROBE_TIME`] to complete [`LATENCY_SAMPLE_PAIRS_MIN`].
+/// The maximum number of request pairs in the latency probe. Each pair has one request with the limit and one without. The
+/// first pairs only warm up connections and caches.
+///
+/// On a slow machine, the probe runs longer than [`LATENCY_PROBE_TIME`] to collect at least [`LATENCY_SAMPLE_PAIRS_MIN`] pairs.
 const LATENCY_SAMPLE_PAIRS_MAX: usize = 1_500;
 const LATENCY_SAMPLE_PAIRS_MIN: usize = 150;
 const WARM_UP_REQUEST_PAIRS: usize = 30;
@@ -167,7 +169,7 @@ mod tests {
         let millis = Duration::from_millis;
         let mut latencies = Latencies::default();
         for pair in 0..100 {
-            // A slow moment is as slow for both, or strikes the one without a limit.
+            // Simulate stalls that delay either both requests of a pair or only the request without a limit.
             let (limited, unlimited) = match pair {
                 0..10 => (52, 50),
                 10..20 => (3, 90),

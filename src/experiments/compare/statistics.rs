@@ -144,16 +144,16 @@ mod tests {
             end: UnixMillis(start + 10),
         };
         let exchanges = [
-            // Three of a limit of two.
+            // Three requests are admitted under a limit of two.
             request_record(10, 0, Admitted),
             request_record(10, 0, Admitted),
             request_record(10, 0, Admitted),
-            // One of two that fit.
+            // Only one request is admitted, although both fit the limit.
             request_record(10, 1, Admitted),
             request_record(10, 1, Denied),
-            // All that was asked for.
+            // The only request is admitted.
             request_record(20, 0, Admitted),
-            // In a window that does not count.
+            // This request is outside the measured windows.
             request_record(30, 0, Admitted),
         ];
         let tally = AdmissionStats::new(&exchanges, &[window(10), window(20)], 2);

@@ -31,7 +31,7 @@ impl Testbed {
     pub(crate) async fn start(contestant: ComparedMode, args: &CompareArgs) -> anyhow::Result<Self> {
         let mut testbed = Self::default();
         let upstream = Upstream::start(&mut testbed.processes).await?;
-        // The latency probes keep the fast upstream.
+        // Only the measured traffic uses the slow upstream. The latency probes use the fast one.
         let slow = match args.upstream_response_time() {
             Some(delay) => {
                 Some(Upstream::start_named(&mut testbed.processes, "the slow upstream", delay).await?)

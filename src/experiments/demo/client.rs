@@ -113,7 +113,7 @@ impl NodeResponse {
     }
 }
 
-/// Header names arrive in lower case; `minute` is written `Minute`.
+/// Capitalizes a word from a lowercase header name, so that `minute` becomes `Minute`.
 fn capitalized(name: &str) -> String {
     let mut letters = name.chars();
     letters.next().map_or_else(String::new, |first| {

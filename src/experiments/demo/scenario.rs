@@ -14,14 +14,16 @@ pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, Sync
 /// The longest window whose start the demo waits for.
 const WINDOW_MAX: Duration = Duration::from_secs(10);
 
-/// The upper bound of the limit in a burst scenario. The limit is chosen so that a burst has at most `REQUESTS_PER_BURST` requests,
-/// unless it would fall below `BURST_SCENARIO_LIMIT_MIN`, because each request needs its own connection.
+/// The highest rate limit that a burst scenario uses.
+///
+/// Each request of a burst needs its own connection, so the limit is lowered to keep the burst within `REQUESTS_PER_BURST`
+/// requests. It is never lowered below `BURST_SCENARIO_LIMIT_MIN`.
 const BURST_SCENARIO_LIMIT_MAX: u64 = 100;
 const BURST_SCENARIO_LIMIT_MIN: u64 = 10;
 const REQUESTS_PER_BURST: u64 = 400;
 
-/// The time budget per request. With `BASE_TIME_BUDGET`, it is several times what a scenario needs, and must fit into the rest of a
-/// window.
+/// The time budget per request. A scenario's total budget also includes `BASE_TIME_BUDGET`, and is several times what the
+/// scenario needs. That total must fit into the remainder of a window.
 const TIME_BUDGET_PER_REQUEST: Duration = Duration::from_millis(2);
 const BASE_TIME_BUDGET: Duration = Duration::from_millis(200);
 
@@ -109,8 +111,8 @@ impl Scenario {
 
 /// Returns the configuration file of every node: one route and one rule per scenario, and a single upstream.
 pub(super) fn node_config_yaml(scenarios: &[Scenario], upstream: &str, nodes: u16) -> String {
-    // The nodes share one clock, so the skew, which delays the first share after a start, can be small. `min_roster` prevents
-    // shares until all nodes have joined.
+    // `skew` delays the first share of tokens after startup. It can be small here, because the nodes use the same clock.
+    // `min_roster` withholds shares until all nodes have joined.
     let mut yaml = format!(
         "bounded: {{skew: 500ms, min_roster: {nodes}}}\nupstreams: [{{name: echo, targets: [\"http://{upstream}\"]}}]\n"
     );

@@ -15,8 +15,8 @@ use weir_client::http::Client;
 
 use super::process::Processes;
 
-/// The timeout for all nodes to meet a condition. Gossip needs a few rounds of 100 ms. Shares need the start of the next
-/// ten-second window, or of the one after it on a stalled machine.
+/// The timeout for all nodes to meet a condition. Peer discovery takes a few gossip rounds of 100 ms. In bounded mode, nodes
+/// get their shares when the next ten-second window starts, or one window later on a stalled machine.
 const CLUSTER_WAIT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The interval at which a node is polled during a wait.
@@ -148,7 +148,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Waits until every node has its share of the current windows.
+    /// Waits until every node has its bounded mode share of the limits for the current windows.
     pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
         self.wait_for_all_nodes(processes, "get a share", Node::has_shares)
             .await

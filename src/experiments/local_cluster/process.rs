@@ -139,8 +139,8 @@ impl Processes {
     }
 }
 
-/// Makes the kernel kill the child of `command` when the spawning thread exits. That is the command's main thread, so no child
-/// outlives a killed command.
+/// Makes the kernel kill the process started by `command` when the spawning thread exits. Children are spawned from the main
+/// thread, so they exit even if this process is killed.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to ask the kernel for it")]
 fn kill_on_parent_exit(command: &mut Command) {

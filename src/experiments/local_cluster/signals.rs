@@ -37,7 +37,8 @@ pub(crate) async fn wait_for_interrupt() -> anyhow::Error {
 #[expect(unsafe_code, reason = "std has no way to ask")]
 fn ignores_hangup() -> bool {
     let mut action = std::mem::MaybeUninit::<libc::sigaction>::uninit();
-    // SAFETY: without a new action, the call only writes the current one to `action`, and has done so if it returns 0.
+    // SAFETY: with a null new action, `sigaction` only writes the current signal action to `action`. A return value of 0 means
+    // that `action` is initialized.
     unsafe {
         libc::sigaction(libc::SIGHUP, std::ptr::null(), action.as_mut_ptr()) == 0
             && action.assume_init().sa_sigaction == libc::SIG_IGN

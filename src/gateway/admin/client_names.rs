@@ -97,7 +97,8 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
     add_fallback_address(rule, primary, by_address, is_likely)
 }
 
-/// Adds the fallback `address`, by which a request is counted if it lacks the key. It comes first if `is_likely`.
+/// Adds the client's IP `address` to the `primary` identities, unless `rule` denies requests that lack its counter key. Such
+/// requests are counted by IP address. The address is placed first if `is_likely`, and last otherwise.
 fn add_fallback_address<'a>(
     rule: &Rule,
     mut primary: Vec<Identity<'a>>,
@@ -110,7 +111,7 @@ fn add_fallback_address<'a>(
     primary
 }
 
-/// Parses an address, or the network that `weir limits top` shows for it.
+/// Parses an IP address. Also accepts the network notation in which `weir limits top` shows client addresses.
 fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }
@@ -121,7 +122,7 @@ fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
     config.consumers.iter().find(|consumer| consumer.name == name)
 }
 
-/// Returns the group that the consumer `name` counts as, if `rule` counts only by group.
+/// Returns the group under which requests of the consumer `name` are counted, if `rule` counts only by group.
 pub(crate) fn consumer_group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
     let consumer =
         find_consumer(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::ConsumerGroup])?;
@@ -160,7 +161,7 @@ pub(crate) fn configured_names_by_key(config: &Config, keys: &HashSet<KeyHash>) 
     wanted.map(|(key, it)| (key, it.printable(bytes_max))).collect()
 }
 
-/// Returns how the selectors of `rule` and of its tiers treat the client `name`.
+/// Evaluates the selectors of `rule` and of its tiers for the client `name`, and returns which of them apply.
 pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelection {
     let parts = rule.count_by.key_parts();
     let has = |part: CountBy| parts.contains(&KeyPart::CountBy(part));
@@ -173,7 +174,7 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
         address: address.filter(|_| has(CountBy::Ip) || is_shared),
         consumer: consumer.flatten(),
     };
-    // The rate limit service counts any name.
+    // The rate limit service accepts any client name, so names cannot be validated while it is enabled.
     let is_checked = config.ratelimit.listen.is_none() && parse_address(name).is_none();
     let selected = config.select(parent_rule_name(rule), |selector| client.matches(selector));
     let tiers = selected.tiers.iter().map(|tier| tier.name.clone());

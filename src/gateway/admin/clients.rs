@@ -1,4 +1,4 @@
-//! The commands about single clients: finding their keys, resetting them, and asking the peers.
+//! The admin API commands for a single client: finding its keys, resetting its counters, and querying the peers about it.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl ClientAdmin for NodeParts {
     }
 
     async fn query_peers(&self, question: SurveyQuery) -> Vec<(ReplicaId, Option<PeerReply>)> {
-        // A node that has left has no peers.
+        // The query fails if this node has left the cluster. There are no peers to reply in that case.
         let replies = self.cluster.survey(question).await.unwrap_or_default();
         let answer = |(replica, reply)| match reply {
             SurveyReply::Answered(answer) => (replica, Some(answer)),
@@ -189,7 +189,7 @@ impl NodeParts {
         // Even without known usage, a peer may have a small count that it has not sent yet.
         let fallback = counted.is_empty().then_some(rule_index);
         for index in counted.iter().copied().chain(fallback) {
-            // An earlier tier may have shared these counters.
+            // This tier may share its counters with a tier that was already reset.
             if windows.is_empty() || clients.has_usage(index, key, now) {
                 let reset = self.limiter.reset(index, key, now).map_err(|error| match error {
                     ResetError::NoRule => AdminError::NotFound(error.to_string()),
@@ -258,7 +258,8 @@ impl NodeParts {
         Ok(view)
     }
 
-    /// Sends a change to the peers now. They receive it in any case, but waiting lets the caller use any node right away.
+    /// Sends a change to the peers immediately, and waits until it is sent. Gossip would deliver it eventually, but waiting
+    /// lets the API caller see the change on any node right away.
     async fn flush_to_peers(&self) {
         self.snapshot_writer.iter().for_each(|keeper| keeper.write_soon());
         let _ = tokio::time::timeout(FLUSH_TO_PEERS_TIMEOUT, self.cluster.flusher().request()).await;

@@ -9,7 +9,8 @@ pub(crate) struct LimitStats {
     pub(crate) is_mode_overridden: bool,
     /// The highest usage of any client, for each rule and period.
     pub(crate) peak_usage: Vec<PeakLimitUsage>,
-    /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
+    /// The number of live peers that use a rule with a concurrency limit in an embedding application or the rate limit service,
+    /// where such limits are not enforced.
     pub(crate) peers_ignoring_concurrency_limits: u64,
 }
 

@@ -48,7 +48,8 @@ impl NodeParts {
     }
 
     fn rule_view(&self, rule: &Rule) -> RuleView {
-        // Read before the changes: once all members know a change, it includes its effective time.
+        // Read the members before the changes. If all members already know a change, the change that is read next includes the
+        // time at which it takes effect.
         let members = self.cluster.members();
         let changes = self.cluster.limit_changes();
         let change = changes.get(&rule.name);
@@ -203,8 +204,8 @@ fn peers_without_change(members: &[Member], rule: &str, change: &LimitChange) ->
     behind.map(|member| member.replica.node.to_string()).collect()
 }
 
-/// Returns the limits of `rule`, with `windows` merged in. Each replaces the limit of the same kind and, for windows, the same
-/// length.
+/// Returns the limits of `rule`, with `windows` merged in. Each entry of `windows` replaces the existing limit of the same
+/// kind. A window limit replaces only the limit with the same window length.
 fn merge_window_limits(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
     let mut merged = window_strings(&rule.windows);
     for text in windows {

@@ -41,7 +41,8 @@ pub(super) fn add_proxy_metrics(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     };
 }
 
-/// Adds the metrics of the rate limit service. Its waits are added to the proxy's.
+/// Adds the metrics of the rate limit service to `metrics`. The counters of waiting requests are summed with those of the
+/// proxy.
 pub(super) fn add_ratelimit_service_metrics(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     for (api, counts) in Api::ALL.into_iter().zip(service.requests) {
         let outcomes = CallOutcome::ALL.map(CallOutcome::label).into_iter().zip(counts);

@@ -201,7 +201,7 @@ impl Node for NodeParts {
     }
 
     async fn row_counts(&self, rows: Vec<RowRef>) -> Vec<RowCounts> {
-        // A node that is stopping still shows its totals.
+        // The query can fail while the node is stopping. Return no rows in that case, so that the totals can still be shown.
         self.cluster.row_counts(rows).await.unwrap_or_default()
     }
 

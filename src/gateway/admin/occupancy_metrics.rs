@@ -14,7 +14,7 @@ use weir_telemetry::metrics::{Metric, gauge};
 
 /// The shortest pause between two scans.
 const SCAN_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The pause is this many times as long as the scan, which limits scanning to 2% of a core.
+/// The ratio of the pause between scans to the duration of a scan. It limits scanning to 2% of a core.
 const PAUSE_TO_SCAN_TIME_RATIO: u32 = 50;
 /// The longest pause between two scans, which bounds the effect of a clock step or a suspended process.
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(60);

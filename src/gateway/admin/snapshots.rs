@@ -21,7 +21,8 @@ pub(crate) struct SnapshotTask {
 }
 
 impl SnapshotTask {
-    /// Starts the task if `node` has snapshots enabled. It first waits for the rules, which decide which counts are saved.
+    /// Starts the task if `node` has snapshots enabled. The task waits for the rules before its first snapshot, because the
+    /// rules determine which counts are saved.
     pub(crate) fn start(node: &Arc<NodeParts>) -> Option<Self> {
         let interval = node.config.load().limits.snapshot.as_ref()?.interval;
         let writer = node.snapshot_writer.clone()?;

@@ -13,9 +13,11 @@ use weir_telemetry::problem::{Problem, join_names};
 use super::node::NodeParts;
 use crate::kubernetes::KubernetesStatus;
 
-/// The interval between history updates, within which peers learn of a gap. Membership remembers a dead node for much longer.
+/// The interval between updates of the usage history. Peers learn of a gap in the usage counts within this time. It is much
+/// shorter than the time for which membership retains a dead node.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// The polling interval until the node has its rules. It is short because the node's predecessor may be about to leave.
+/// The interval at which a starting node checks whether its rules have arrived. It is short because the node that this one
+/// replaces may be about to leave the cluster.
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl NodeParts {
@@ -86,8 +88,8 @@ impl NodeParts {
         ReportCompleteness { gaps, warnings }
     }
 
-    /// Exchanges the history with the peers. Returns those whose counts have not arrived, or `None` if this node is not a full
-    /// member.
+    /// Exchanges the usage history with the peers, and returns the peers whose counts have not arrived. Returns `None` if this
+    /// node is not a ready cluster member or does not have its rules yet.
     async fn exchange_usage_history(&self, for_report: bool) -> Option<Vec<ReplicaId>> {
         if !self.cluster.ready() || !self.has_received_rules() {
             return None;
@@ -97,7 +99,7 @@ impl NodeParts {
     }
 }
 
-/// Returns the ID of the window of `period` under `rule` and its tiers.
+/// Returns the ID that identifies the counts of `rule` for `period` in the usage history. A rule and its tiers share the ID.
 fn meter_id(rule: &Rule, period: Period) -> String {
     format!("{:x}/{period}", family_id(rule).0)
 }

@@ -9,7 +9,7 @@ use weir_node::memory::deferred_drop::DeferredDropArc;
 /// The active configuration, with the bound addresses instead of the configured ones.
 pub(crate) type ConfigWithBoundAddresses = DeferredDropArc<Config>;
 
-/// The addresses that a node has bound. For a configured port 0, they have the port that the system chose.
+/// The addresses that a node has bound. A configured port 0 is replaced by the port that the system chose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundAddresses {
     /// The proxy listeners, in configuration order. A reload can change them.

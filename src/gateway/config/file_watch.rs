@@ -16,7 +16,7 @@ use weir_config::CONSUMERS_FILE_BYTES_MAX;
 pub struct FileDigests(BTreeMap<PathBuf, Option<[u8; 32]>>);
 
 impl FileDigests {
-    /// Hashes `files`; blocks. Anything but a regular file, such as a pipe, is not read.
+    /// Hashes `files`, with blocking I/O. Only regular files are read; a pipe, for example, is not.
     #[must_use]
     pub fn at(files: impl IntoIterator<Item = PathBuf>) -> Self {
         let digests = files.into_iter().map(|file| {
@@ -50,13 +50,13 @@ fn digest(path: &Path) -> io::Result<[u8; 32]> {
 pub(crate) struct FileWatcher {
     /// The digests at the last load, whether its configuration was applied or rejected.
     loaded_digests: FileDigests,
-    /// The digests of the last poll, if they differed from `loaded`.
+    /// The digests of the last poll, if they differed from `loaded_digests`.
     pending_digests: Option<FileDigests>,
 }
 
 impl FileWatcher {
-    /// Starts watching `paths`; blocks. `before` has digests from before the files were loaded. Files that it lacks are hashed
-    /// now.
+    /// Starts watching `paths`, with blocking I/O. `before` holds the digests that were taken before the files were loaded.
+    /// Files without a digest in `before` are hashed now.
     pub(crate) fn new(before: &FileDigests, paths: Vec<PathBuf>) -> Self {
         let mut loaded = FileDigests::at(paths);
         for (path, digest) in &mut loaded.0 {
@@ -124,12 +124,12 @@ mod tests {
         assert!(!settled());
         folder.write("a", "two");
         assert_eq!([settled(), settled()], [false, true]);
-        // Back again in time: nothing has happened.
+        // A change that is reverted before the next poll is not reported.
         folder.write("a", "half");
         assert!(!settled());
         folder.write("a", "one");
         assert_eq!([settled(), settled()], [false; 2]);
-        // A file that appears, or goes, is a change.
+        // Creating or deleting a file is a change.
         folder.write("b", "new");
         assert_eq!([settled(), settled()], [false, true]);
     }

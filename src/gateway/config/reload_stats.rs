@@ -37,7 +37,7 @@ impl ReloadStats {
         self.last_error.load().as_deref().cloned()
     }
 
-    /// Returns the counts by their labels in metrics.
+    /// Returns the number of reloads for each outcome, paired with the outcome's metric label.
     pub(crate) fn counts_by_outcome(&self) -> Vec<(&'static str, u64)> {
         let counts = [
             ("applied", &self.applied_count),

@@ -1,7 +1,8 @@
 //! Publishes the pod addresses of Services to the proxy.
 //!
-//! Addresses take effect at once, but a configuration only with the next reload. A target therefore keeps its addresses for as
-//! long as any configuration that uses it can still be served: switching a route to another Service fails no request.
+//! Address changes take effect immediately, but configuration changes only with the next reload. A target therefore keeps its
+//! addresses while any configuration that uses it can still serve requests. As a result, no request fails when a route switches
+//! to another Service.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +22,7 @@ pub(super) struct EndpointPublisher {
     targets_in_use: Mutex<TargetsInUse>,
 }
 
-/// The `service:` targets of the configurations in each stage.
+/// The `service:` targets of the configurations that are translated, being loaded, or applied.
 #[derive(Default)]
 struct TargetsInUse {
     in_translated_config: ServiceTargets,
@@ -97,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster in which one Ingress leads to `service`, the only Service.
+    /// Builds the objects and configuration of a cluster with a single Service, `service`, and one Ingress that routes to it.
     fn build_cluster_with_service(service: &str) -> (Objects, Config) {
         let backend = json!({"service": {"name": service, "port": {"number": 80}}});
         let slice = json!({

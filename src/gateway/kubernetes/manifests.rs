@@ -3,8 +3,8 @@
 use weir_config::Config;
 use weir_kubernetes::{ManifestReport, Manifests};
 
-/// Checks `manifests` as a node with `config` would serve them. Unless `kubernetes.take_over` is set, it adopts the objects of
-/// both ingress-nginx and Kong.
+/// Checks how a node with `config` would serve `manifests`. Unless `kubernetes.take_over` is set, the check assumes that Weir
+/// takes over the objects of both ingress-nginx and Kong.
 #[must_use]
 pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport {
     let mut options = crate::kubernetes::controller_options(config, "weir");

@@ -116,7 +116,8 @@ impl KubernetesState {
         };
         self.endpoint_publisher.record_loading_targets(&translated);
         let mut translated = Config::clone(&translated);
-        // The load balancers of Gateways are configured like the one in front of the file's first listener.
+        // Gateway listeners inherit the PROXY protocol setting of the file's first listener, because their load balancers are
+        // configured the same way.
         let has_proxy_protocol = config.listen.first().is_some_and(|first| first.proxy_protocol);
         for listener in &mut translated.listen {
             listener.proxy_protocol = has_proxy_protocol;
@@ -161,7 +162,8 @@ impl KubernetesState {
             && self.translated_config.load().as_deref() != Some(&config)
         {
             self.endpoint_publisher.record_translated_targets(&config);
-            // Authentication services are only known from the translation.
+            // Publish the addresses again, because only the translated configuration shows which Services are used for
+            // authentication.
             self.endpoint_publisher.publish(objects);
             self.translated_config.store(Some(Arc::new(config)));
             self.translation_changed.notify_one();
@@ -239,7 +241,7 @@ impl KubernetesWatcher {
         }
     }
 
-    /// Records a rejected reload, and translates the resources again if that can avoid its `error`.
+    /// Records a rejected reload. Translates the resources again if a new translation can avoid `error`.
     pub(super) fn record_rejected_reload(&self, error: &ReloadError) {
         if self.state.reload_blockers.record(error) {
             self.handle.retranslate();

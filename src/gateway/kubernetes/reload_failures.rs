@@ -1,7 +1,7 @@
 //! Tracks local conditions, such as ports in use, that make the proxy reject a configuration from Kubernetes resources.
 //!
-//! The proxy accepts a configuration only as a whole. Each condition is therefore passed to the translation, which confines it
-//! to the affected resources.
+//! The proxy accepts or rejects a configuration as a whole. These conditions are therefore passed to the translation, so that
+//! only the affected resources fail.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -45,7 +45,8 @@ impl ReloadBlockers {
             ReloadError::Tls(TlsError::NoSystemRoots) => {
                 !std::mem::replace(&mut self.state().lacks_system_root_cas, true)
             }
-            // The override or the mode was set after the translation, which reads both.
+            // A runtime override or the sync mode changed after the last translation. A new translation takes both into
+            // account.
             ReloadError::Live(_) | ReloadError::Mode(_) => true,
             _ => false,
         }

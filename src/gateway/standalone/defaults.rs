@@ -31,9 +31,11 @@ pub struct ExplicitSettings {
 }
 
 impl ExplicitSettings {
-    /// Fills in the automatic settings of `config`. Returns the search for peers, unless seeds or a setting replace it.
+    /// Fills in the settings of `config` that the operator has not set. Returns the peer search to run, or `None` if discovery
+    /// is off or configured seeds replace it.
     ///
-    /// envoyproxy/ratelimit uses neither the admin nor the gossip port, so a port that is in use is replaced by a free one.
+    /// If the default admin or gossip port is in use, a free port is chosen, because deployments of envoyproxy/ratelimit do not
+    /// expect these ports to be needed.
     pub(super) async fn fill_in_defaults(
         &self,
         config: &mut Config,
@@ -78,7 +80,8 @@ pub(super) fn read_pod() -> Pod {
     Pod::new(&host_name, &resolv_conf, &hosts, variables.collect())
 }
 
-/// Sets the gossip address to the service's `ip`, and chooses the address to advertise if that is unspecified.
+/// Sets the gossip address to `ip`, the address of the rate limit service. If `ip` is unspecified (such as `0.0.0.0`), also
+/// chooses the address to advertise.
 async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     config.cluster.gossip.set_ip(ip);
     if UdpSocket::bind(config.cluster.gossip).is_err() {
@@ -89,7 +92,7 @@ async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     }
     let mut local = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
     if local.is_none() {
-        // The port only selects a route, and cannot be 0.
+        // The port is used only to look up the network route. Any port other than 0 works.
         let mut probe = config.clone();
         probe.cluster.gossip.set_port(1);
         let advertised = weir_cluster::advertise_address(&probe).await;

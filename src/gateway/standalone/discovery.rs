@@ -1,4 +1,5 @@
-//! Turns the replies of the peer service into seeds, for as long as the replica runs.
+//! Discovers peers through the Kubernetes Service in front of this replica, and uses them as gossip seeds. Runs for the life of
+//! the replica.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,15 +14,18 @@ use weir_telemetry::problem::Problem::PeerServiceNotFound;
 
 use super::peer_service::{self, PeerSearch};
 
-/// The number of discovery calls before the start. During the first rollout of the image, most of them reach the old container.
+/// The number of discovery calls made before the node starts. During the first rollout of Weir's image, most calls reach pods
+/// that still run the old image.
 const STARTUP_CALL_COUNT: usize = 16;
-/// The number of discovery calls in each later round. These calls merge replicas that started at the same time.
+/// The number of discovery calls in each round after startup. These calls let replicas that started at the same time find each
+/// other.
 const CALLS_PER_ROUND: usize = 4;
 /// The number and interval of the frequent rounds in the first minute. Replicas that start together enter the Service at
 /// different times.
 const EARLY_ROUND_COUNT_AND_INTERVAL: (usize, Duration) = (120, Duration::from_millis(500));
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
-/// The number of rounds for which a replica with another gossip key stays reported, because not every round reaches it.
+/// The number of discovery rounds for which a gossip key mismatch with another replica stays reported. A single round may not
+/// reach that replica.
 const KEY_MISMATCH_REPORT_ROUNDS: u32 = 6;
 /// The time after which a replica is reported as unreachable if it answers discovery calls but has not become a peer. Exceeds
 /// the default drain delay.
@@ -30,7 +34,7 @@ const PEER_JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// sooner.
 const SERVICE_SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Returns the replicas behind the first candidate that leads to this deployment.
+/// Returns the gossip addresses of the replicas behind the first candidate Service that belongs to this deployment.
 pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&PeerSearch>) -> Vec<SocketAddr> {
     let Some(search) = search else {
         return Vec::new();

@@ -7,8 +7,9 @@ use weir_cluster::ClusterHandle;
 use weir_cluster::crypto::keyring::{GossipKey, Keyring};
 use weir_ratelimit_service::standalone::Standalone;
 
-/// Kubelets update a mounted Secret within about 90 s of each other. A new key only decrypts for this long, and the
-/// previous key still decrypts for as long again.
+/// The duration of each phase of a gossip key rotation. In the first phase, the new key is used only for decryption. In the
+/// second, the new key encrypts and the previous key still decrypts. Kubelets update a mounted Secret within about 90 s of each
+/// other.
 const KEY_OVERLAP: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -19,7 +20,7 @@ impl KeyRotation {
     /// Records the current `key`, and returns the keyring at `now`, with the encryption key first.
     fn update_keyring(&mut self, key: GossipKey, now: Duration) -> Vec<GossipKey> {
         match self.0.iter().position(|(known, _)| *known == key) {
-            // After a reverted change, the keys that followed this one are withdrawn.
+            // The key was reverted to an earlier one, so remove all newer keys.
             Some(known) => self.0.truncate(known + 1),
             None => {
                 self.0.truncate(Keyring::KEYS_MAX - 1);

@@ -35,8 +35,8 @@ use crate::signals::{ControlSignals, StopSignals};
 
 pub use defaults::ExplicitSettings;
 
-/// How long `FORCE_START_WITHOUT_INITIAL_CONFIG` still waits for the configuration. Calls fail without one, so a
-/// replica that started at once would let requests through during every rollout.
+/// How long startup waits for the configuration even with `FORCE_START_WITHOUT_INITIAL_CONFIG`. Rate limit calls fail until a
+/// configuration is loaded, so starting immediately would leave requests unlimited during every rollout.
 const FORCED_START_WAIT: Duration = Duration::from_secs(2);
 
 /// Runs `service` in this process until SIGTERM or SIGINT.
@@ -165,7 +165,7 @@ impl Gateway {
         weir_telemetry::output::print(line).context("failed to write to standard output")
     }
 
-    /// Reloads the node with `config` and the rules of each update.
+    /// Reloads the node on each configuration update, using `config` with the rules from that update.
     async fn apply_config_updates(
         &mut self,
         service: &Standalone,

@@ -1,7 +1,7 @@
 //! Finds the Service in front of this replica.
 //!
-//! A name is only a candidate. Its replies become seeds once one of them comes from this replica or from a pod of the
-//! same workload, so a Service of another deployment is never joined.
+//! Each candidate Service is verified first: one of its replies must come from this replica or from a pod of the same workload.
+//! Only then are its replies used as gossip seeds, so a replica never joins another deployment.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,9 +24,10 @@ pub(super) struct PeerSearch {
     candidate_services: Vec<String>,
     /// Whether the candidates are accepted without verification.
     skips_verification: bool,
-    /// The candidate that is accepted for replies without a workload, which version 0.3.0 sends.
+    /// The candidate Service whose replies are accepted even if they name no workload. Replicas of version 0.3.0 send such
+    /// replies.
     default_service: Option<String>,
-    /// Whether the Service with the conventional name may select this pod, which could then have peers of version 0.3.0.
+    /// Whether this pod may be behind the Service with the conventional (default) name. If so, its peers may run version 0.3.0.
     may_use_default_service: bool,
     /// The pod and its gRPC port, for a search in reverse DNS.
     pod: Option<(Arc<Pod>, u16)>,
@@ -42,7 +43,8 @@ impl PeerSearch {
         }
     }
 
-    /// Searches among `conventional` and the Services that `pod` suggests.
+    /// Creates a peer search whose candidates are the Service named `conventional` and the Services derived from the name and
+    /// environment of `pod`.
     pub(super) async fn from_pod(pod: &Arc<Pod>, conventional: &str, grpc_port: u16) -> Self {
         let exists = async |name: &str| {
             pod.service_address(name, grpc_port).is_some()
@@ -52,7 +54,8 @@ impl PeerSearch {
             Some(workload) => {
                 workload == conventional || (exists(conventional).await && !exists(workload).await)
             }
-            // Compose and headless Services list this replica's address before it answers.
+            // With Docker Compose or a headless Service, the name resolves to this replica's address even before the replica
+            // serves calls.
             None if resolve(conventional).await.into_iter().any(is_local) => {
                 return Self::with_fixed_address(format!("{conventional}:{grpc_port}"));
             }
@@ -80,7 +83,8 @@ impl PeerSearch {
         &self.candidate_services
     }
 
-    /// Returns the candidates, plus the Services that reverse DNS lists for the `local` address. It lists only ready pods.
+    /// Returns the candidate Services, plus the Services that reverse DNS lists for the `local` address. Reverse DNS has
+    /// entries only for ready pods.
     pub(super) async fn candidates_with_reverse_dns(&self, local: IpAddr) -> Vec<String> {
         let mut candidates = self.candidate_services.clone();
         if let Some((pod, grpc_port)) = self.pod.as_ref().filter(|(pod, _)| pod.namespace.is_some()) {
@@ -188,7 +192,7 @@ mod tests {
             ("local-0", without_grpc, false),
         ] {
             let search = build_peer_search(pod_name, &services).await;
-            // Both keep the cluster ID, so that they can join those replicas.
+            // Both pods keep the default cluster ID, so that they can join replicas of the previous version.
             assert_eq!(search.custom_workload_name(), None);
             assert_eq!(
                 search.is_own_deployment("ratelimit:8081", &previous, None),

@@ -34,7 +34,7 @@ impl Pod {
         let Some((namespace, _)) = first_domain.and_then(|domain| domain.split_once(".svc.")) else {
             return Self::default();
         };
-        // Such a pod has the host name of its node.
+        // A pod on the host network has the host name of its Kubernetes node.
         let has_host_network = hosts.starts_with("# Kubernetes-managed hosts file (host network)");
         let pod_name = host_name.trim().split('.').next().filter(|_| !has_host_network);
         Self {
@@ -97,7 +97,8 @@ impl Pod {
         self.environment.contains_key(&variable)
     }
 
-    /// Returns the address of `service` for rate limit calls, or `None` if its link shows that it has no such port.
+    /// Returns the address of `service` for rate limit calls. Returns `None` if the Service's environment variables show that
+    /// it has no suitable port.
     pub(super) fn service_address(&self, service: &str, grpc_port: u16) -> Option<String> {
         let prefix = service_link_prefix(service);
         let port_variable = format!("{prefix}_PORT_{grpc_port}_TCP");
@@ -105,7 +106,8 @@ impl Pod {
         if has_port || !self.has_service_link(service) {
             return Some(format!("{service}:{grpc_port}"));
         }
-        // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
+        // Use a port named `grpc` only if the Service name contains "limit". In other Services, that port may belong to an
+        // application that runs this container as a sidecar.
         let named = format!("{prefix}_SERVICE_PORT_GRPC");
         let mut variables = self.environment.iter();
         let (_, port) = variables.find(|(name, _)| name.starts_with(&named))?;

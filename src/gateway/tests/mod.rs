@@ -161,14 +161,14 @@ async fn start_two_gateways(upstream: SocketAddr, limit: &str) -> (Gateway, Gate
 fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
     block_on(async {
         let upstream = Arc::new(MockUpstream::default());
-        // A year keeps the end of a window out of the test.
+        // A one-year window makes it unlikely that the window ends during the test.
         let (a, b) = start_two_gateways(upstream.start().await, "5/year").await;
         let nodes = [&a, &b].map(Gateway::bound_addresses);
         let mut statuses = Vec::new();
         for turn in 0..10 {
             statuses.push(get_status(nodes[turn % 2].listen[0], "/").await.as_u16());
             let admitted = statuses.iter().filter(|status| **status == 200).count() as u64;
-            // How soon a count arrives is up to the scheduler; that it arrives is not.
+            // The count always reaches the other node, but the delay depends on the scheduler.
             let other = nodes[(turn + 1) % 2].admin;
             eventually("the other node knows the count", async || {
                 let limits: LimitsView = get_json(other, "/v1/limits").await;
@@ -428,7 +428,7 @@ fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_wi
             let limits = ["--limit", "5/year", "--limit-by", "all"];
             let mut config = build_node_config(node, target, &[&limits, more].concat());
             config.limits.rules[0].mode = Some(weir_core::SyncMode::Bounded);
-            // By short windows a joiner becomes active, and so may inherit.
+            // Add a rule with short windows, so that a joining node soon becomes active and can inherit tokens.
             let mut short = config.limits.rules[0].clone();
             short.name = "short".to_owned();
             short.windows = std::iter::once("1000/second".parse().unwrap()).collect();
@@ -501,7 +501,7 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
         let question = "/v1/check?domain=edge&entry=k:v";
         assert_eq!(get_status(service, question).await, StatusCode::OK);
         assert_eq!(get_status(service, question).await, StatusCode::TOO_MANY_REQUESTS);
-        // It has no routes, and what it is asked about is nobody's request.
+        // The proxy has no routes, and calls to the rate limit service do not count as proxied requests.
         let listen = gateway.bound_addresses().listen[0];
         assert_eq!(get_status(listen, "/").await, StatusCode::NOT_FOUND);
         let load: ConfigLoader = Arc::new(move || yaml("2/year"));
@@ -554,7 +554,7 @@ fn a_reload_takes_less_of_the_thread_of_the_admin_api_than_one_copy_of_all_consu
     let begun = thread_cpu_time();
     drop(config.consumers.to_vec());
     let copy = thread_cpu_time() - begun;
-    // As with a file, each generation has its own consumers to free.
+    // Copy the consumers, so that each configuration generation frees a separate list, as when it is loaded from a file.
     let unshared = move || Config {
         consumers: config.consumers.to_vec().into(),
         ..config.clone()

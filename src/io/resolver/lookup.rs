@@ -22,8 +22,8 @@ pub struct CacheBypassFlags {
 }
 
 impl CacheBypassFlags {
-    /// All combinations, starting with the default. Some versions of CoreDNS answer a query without DO from a cached response
-    /// with DO, but never the reverse, so the variant without DO comes first.
+    /// All flag combinations, starting with the default. Each variant without the DO (DNSSEC OK) flag precedes the variant with
+    /// it. Some CoreDNS versions use a cached DO response for a query without DO, but never the reverse.
     pub const ALL: [Self; 4] = [
         Self::new(false, false),
         Self::new(true, false),
@@ -53,7 +53,8 @@ pub struct ResolvedAddresses {
 /// Why a lookup returned no address.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ResolveError {
-    /// The name does not exist, or has no such records. Servers differ in which they report for a name that is about to appear.
+    /// The name does not exist, or has no records of the requested type. The two cases are combined because name servers may
+    /// report either for a name that is about to be created.
     #[error("no DNS records found")]
     NoRecords,
     /// No name server gave a definite answer.
@@ -64,8 +65,8 @@ pub enum ResolveError {
 /// The result of an SRV lookup.
 #[derive(Debug)]
 pub struct SrvTargets {
-    /// The targets with addresses. Empty if none has one or, without `error`, if the service is declared unavailable (the
-    /// target `.`).
+    /// The SRV targets that have addresses. The list is empty if no target has an address. It is also empty, with `error`
+    /// unset, if the records declare the service unavailable (the target `.`).
     pub targets: Vec<SrvTarget>,
     /// The shortest time to live of the records and their addresses.
     pub ttl: Duration,

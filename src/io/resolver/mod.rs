@@ -47,7 +47,7 @@ pub struct NameServers {
 }
 
 impl NameServers {
-    /// Uses the name servers at `addresses`, without search domains, or the system's if there are none.
+    /// Uses the name servers at `addresses`, without search domains. If `addresses` is empty, uses the system's name servers.
     pub fn new(addresses: &[SocketAddr], retry: Option<RetryPolicy>) -> Self {
         Self {
             addresses: addresses.to_vec(),
@@ -77,7 +77,8 @@ impl NameServers {
     }
 }
 
-/// Returns the addresses of `name`. If the query for one family fails, its addresses in `known` are kept.
+/// Returns the IPv4 and IPv6 addresses of `name`. If the query for one address family fails, the addresses of that family in
+/// `known` are returned in its place.
 ///
 /// # Errors
 /// Neither family has an address.

@@ -97,7 +97,8 @@ pub async fn look_up_targets(
     Ok(Some(all))
 }
 
-/// Returns the addresses of `host`, their time to live, and the reason if some are from `known`.
+/// Returns the addresses of `host`, their time to live, and the lookup error, if any. After an error, the previous addresses in
+/// `known` are used.
 async fn look_up_or_keep_known(
     resolver: &Resolver,
     host: &str,

@@ -57,7 +57,7 @@ impl SystemConfig {
                     .iter()
                     .map(|server| (server.ip, DNS_PORT).into())
                     .collect(),
-                // The domain of the host name is only the default.
+                // The host's domain is used only if no search domains are configured.
                 search_domains: if search.is_empty() {
                     Vec::from_iter(domain)
                 } else {

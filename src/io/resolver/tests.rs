@@ -12,7 +12,7 @@ use Reply::{Address, Code, Silence};
 /// A server's reaction to a query.
 #[derive(Clone, Copy)]
 enum Reply {
-    /// The address, if the query is for its family.
+    /// Responds with this IP address if the query type (A or AAAA) matches its family.
     Address(&'static str),
     Code(ResponseCode),
     Silence,

@@ -105,8 +105,8 @@ fn convert_api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagno
     hashes
 }
 
-/// Returns an item with the `hash` of `credential`. If the credential comes from a variable, a written file refers to that
-/// variable, so that a new value revokes the old one.
+/// Returns a configuration item with the `hash` of `credential`. If the credential comes from an environment variable, an
+/// exported file refers to that variable instead. Changing the variable then revokes the old credential.
 fn credential_hash_item(
     origin: &Origin,
     hash: CredentialHash,
@@ -117,8 +117,8 @@ fn credential_hash_item(
     Item::text(origin, hash).with_variable_references(InterpolatedString::literal("plain:").concat(secret))
 }
 
-/// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
-/// Elsewhere it is a lifetime, which a database adds to `created_at`, or else to the time of the import.
+/// Returns the expiry time of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
+/// In all other cases, `ttl` is a lifetime that starts at `created_at`, or at the time of the import if `created_at` is absent.
 fn api_key_expiry(key: &Record<'_>) -> Option<UnixMillis> {
     let seconds = match key.text("ttl")?.parse::<u64>() {
         Ok(0) => return None,

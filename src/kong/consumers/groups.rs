@@ -1,5 +1,5 @@
-//! Translates groups of consumers. Kong has separate consumer groups and ACL groups, and Weir has one kind. If both use a name,
-//! the consumer group is renamed.
+//! Translates groups of consumers. Kong has separate consumer groups and ACL groups, but Weir has only one kind of group. If a
+//! consumer group and an ACL group have the same name, the consumer group is renamed.
 
 use crate::input::Record;
 use crate::model::{Entity, Model, Plugin, may_deny};

@@ -67,7 +67,8 @@ fn convert_issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostic
     Some(item)
 }
 
-/// Returns `secret` in each form that the `jwt` plugins use, according to their `secret_is_base64`.
+/// Returns `secret` in each form that the `jwt` plugins need: base64-decoded, plain or both, depending on their
+/// `secret_is_base64` settings.
 fn secret_encodings(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<InterpolatedString> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
     let mut encoded: Vec<bool> = plugins
@@ -78,7 +79,8 @@ fn secret_encodings(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec
     if encoded.is_empty() {
         encoded.push(false);
     }
-    // Weir would decode the prefix, and removes final line breaks from variables.
+    // Encode secrets that Weir would otherwise alter: it decodes values that start with `base64:`, and strips trailing line
+    // breaks from variables.
     let needs_encoding = secret.starts_with(BASE64_PREFIX) || secret.ends_with(['\r', '\n']);
     let forms = encoded
         .into_iter()

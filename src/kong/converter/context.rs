@@ -33,7 +33,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
     }
 
-    /// Returns a summary entry for each converted Kong route, with the keys that configure it.
+    /// Returns a summary entry for each converted Kong route, with the key paths of the Kong records that configure the route.
     pub(crate) fn route_outlines(&self) -> Vec<RouteSummaryEntry> {
         let mut outlines: Vec<RouteSummaryEntry> = Vec::new();
         let mut by_route = HashMap::new();

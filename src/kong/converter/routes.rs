@@ -1,4 +1,4 @@
-//! Writes each route with its action and plugins, and the global plugins as `convert_global_plugins`.
+//! Writes each route with its action and plugins, and writes the global plugins to the `all_routes` section.
 
 use weir_config::Origin;
 use weir_config::document::Item;
@@ -12,7 +12,7 @@ use crate::section::PutIfPresent as _;
 use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {
-    /// Translates the global plugins into the `convert_global_plugins` section.
+    /// Translates the global plugins into the `all_routes` section.
     pub(super) fn convert_global_plugins(&self, origin: &Origin) -> Item {
         let mut all = Item::section(origin);
         let plugins = self.model.plugins.iter();
@@ -39,7 +39,7 @@ impl<'a> Converter<'_, 'a> {
         all
     }
 
-    /// Translates one route. `all` is the `convert_global_plugins` section, whose settings the route inherits.
+    /// Translates one route. `all` is the `all_routes` section, whose settings the route inherits.
     pub(super) fn convert_route(&self, draft: &RouteDraft, all: &Item) -> Item {
         let mut item = draft.to_item();
         if let RequestHandling::RedirectToHttps(status) = draft.handling {
@@ -200,7 +200,7 @@ pub(super) fn not_found_route(origin: &Origin, all: &Item) -> Item {
     item
 }
 
-/// Returns the value that disables `key` on a route, overriding `convert_global_plugins`.
+/// Returns the value that disables `key` on a route, overriding `all_routes`.
 fn disabled_value(key: &str) -> &'static str {
     if key == "body_bytes_max" {
         "unlimited"

@@ -16,7 +16,7 @@ pub(crate) struct FailClosedCause<'m> {
     pub(crate) remedy: String,
 }
 
-/// Returns the remedy for a plugin that keeps routes closed.
+/// Returns the advice for an operator on how to reopen routes that return 503 because of a plugin of this `kind`.
 fn remedy_for(kind: &str) -> String {
     let otherwise = "remove the plugin if the routes are safe without it";
     let replacement = match kind {
@@ -37,7 +37,7 @@ fn remedy_for(kind: &str) -> String {
     format!("`{kind}`: {replacement}, or {otherwise}")
 }
 
-/// Returns the reason if a plugin of this `kind` closes its routes.
+/// Returns the reason why routes with a plugin of this `kind` must return 503, or `None` if they can forward requests.
 fn fail_closed_reason(kind: &str, part: PluginSupport) -> Option<String> {
     Some(match part {
         PluginSupport::UnconvertedAccessControl => {

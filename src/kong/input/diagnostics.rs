@@ -14,7 +14,8 @@ pub(crate) struct Diagnostics {
     findings: RefCell<Vec<ConfigError>>,
     /// The keys of findings that do not affect requests.
     harmless_keys: RefCell<HashSet<String>>,
-    /// The values that come from variables, if these are to remain references.
+    /// The values that come from environment variables. They are tracked only if the output should refer to the variables
+    /// instead of containing the values.
     pub(crate) substitutions: Substitutions,
 }
 

@@ -51,8 +51,8 @@ pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
     }
 }
 
-/// Extracts an embedded Kong configuration. Kong's Ingress Controller dumps it under `config`, the admin API returns it there
-/// as a string, and a `ConfigMap` has it under `data`.
+/// Extracts a Kong configuration that is embedded in another document. A dump from Kong's Ingress Controller has it under
+/// `config`, an admin API response has it as a string under `config`, and a `ConfigMap` has it under `data`.
 fn extract_embedded_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
     if get_field(&node, VERSION_KEY).is_some() {
         return Ok(node);

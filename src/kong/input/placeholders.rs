@@ -84,8 +84,8 @@ pub(crate) fn substitute(root: &mut Node, variables: VariableLookup<'_>) -> Subs
     substitutions
 }
 
-/// Marks the vault references in Kubernetes resources as unresolved. Their authors must not read Weir's environment, and the text
-/// of a reference must not become a credential.
+/// Marks the vault references in Kubernetes resources as unresolved. Authors of resources must not be able to read Weir's
+/// environment, and the literal text of a reference must not be used as a credential.
 pub(crate) fn forbid_vault_refs(root: &mut Node) {
     for_each_text(root, &mut |node, text| {
         if text.starts_with("{vault://") && text.ends_with('}') {
@@ -113,7 +113,7 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
     }
 }
 
-/// Returns the position of each variable of `text` in the filled text.
+/// Returns the position that each variable's value has in `text` after substitution.
 fn variable_spans(text: &str, variables: VariableLookup<'_>) -> Vec<VariableSpan> {
     let (mut read, mut written) = (0, 0);
     let variable_spans = VARIABLE_PATTERN.captures_iter(text).map(|found| {
@@ -160,7 +160,8 @@ fn with_origin(origin: &Origin, value: Value) -> Value {
     }
 }
 
-/// Returns whether `node` contains no mapping. A mapping under a verbatim key has settings, whose placeholders are replaced.
+/// Returns whether `node` contains no mapping. Placeholders in a mapping are replaced even under one of `UNEXPANDED_KEYS`,
+/// because a mapping holds settings, not code or a body.
 fn has_no_mapping(node: &Node) -> bool {
     match &node.value {
         Value::Map(_) => false,
@@ -169,7 +170,8 @@ fn has_no_mapping(node: &Node) -> bool {
     }
 }
 
-/// Returns the variable name in the placeholder `found`, and the alternative remedy if it is not set.
+/// Returns the variable name in the placeholder `found`, and advice on how to resolve the placeholder without setting the
+/// variable.
 fn variable_name_and_remedy(found: &Captures<'_>) -> (String, &'static str) {
     let named = |kind| found.name(kind).map(|name| name.as_str());
     if let Some(name) = named("vault") {

@@ -335,7 +335,8 @@ impl<'a> Record<'a> {
         names.filter_map(|key| self.text(key)).next()
     }
 
-    /// Reports those of `keys` that are set as unsupported and ignored. Use it only for fields that do not restrict access.
+    /// Reports each of `keys` that is set as an unsupported, ignored field. Use this only for fields that do not restrict
+    /// access.
     pub(crate) fn warn_unsupported(&self, keys: &[&'static str]) {
         for key in keys {
             if self.is_set(key) {

@@ -1,8 +1,8 @@
 //! Tracks the values that come from environment variables, so that a converted file refers to secrets instead of containing
 //! them.
 //!
-//! The converter borrows slices of the expanded texts. The memory address of a slice identifies its text, even if two variables
-//! have the same value.
+//! The converter works on string slices that borrow from the expanded texts. The source text of a slice is found by memory
+//! address, which is unambiguous even if two variables have the same value.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -38,7 +38,7 @@ struct ExpandedText {
 pub(crate) struct VariableSpan {
     pub(crate) range: Range<usize>,
     pub(crate) variable: String,
-    /// The text that a reference to the variable yields; `None` if it is blank or unset.
+    /// The text to which a reference to the variable expands, or `None` if the variable is blank or unset.
     pub(crate) value: Option<String>,
     pub(crate) is_vault_reference: bool,
     pub(crate) has_default: bool,
@@ -117,8 +117,9 @@ impl Substitutions {
         }
     }
 
-    /// Returns `slice` in `encoding`, with references to its variables. A reference cannot truncate or encode a value, so a
-    /// slice that needs either is read from a new variable, and reported.
+    /// Returns `slice` in `encoding`, with each part that came from an environment variable replaced by a reference to that
+    /// variable. A reference cannot truncate or encode a value. If either is needed, the result refers to a new variable, and a
+    /// finding is reported.
     pub(crate) fn secret(&self, slice: &str, encoding: LiteralEncoding) -> InterpolatedString {
         self.mark_secret(slice);
         let encoded = encoding.encode(slice);
@@ -231,7 +232,7 @@ impl Substitutions {
 }
 
 impl ExpandedText {
-    /// Returns the spans that overlap `range` and can be references.
+    /// Returns the spans that overlap `range` and can be written as variable references.
     fn spans_in(&self, range: &Range<usize>) -> impl Iterator<Item = &VariableSpan> + use<'_> {
         let Range { start, end } = *range;
         let overlaps = move |span: &&VariableSpan| span.range.start.max(start) < span.range.end.min(end);

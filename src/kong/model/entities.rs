@@ -208,7 +208,8 @@ impl<'a> Model<'a> {
         // Kong exports the limits of consumer groups under this key.
         add(root, "consumer_group_plugins", Scope::default());
         for (advanced, plain) in ADVANCED_TO_BASIC_PLUGINS {
-            // Kong runs both plugins on a request that has both.
+            // Treat the advanced plugin as the basic one only if the file has no basic one, because Kong runs both if both
+            // apply to a request.
             if !plugins.iter().any(|plugin| plugin.kind == plain) {
                 let advanced = plugins.iter_mut().filter(|plugin| plugin.kind == advanced);
                 advanced.for_each(|plugin| plugin.kind = plain);
@@ -280,7 +281,7 @@ impl<'a> Model<'a> {
         let found = scopes.iter().filter_map(|scope| self.plugins_by_scope.get(scope));
         let mut indexes: Vec<usize> = found.flatten().copied().collect();
         indexes.sort_unstable();
-        // Without a service, the scopes coincide.
+        // For a route without a service, the scopes above contain duplicates.
         indexes.dedup();
         indexes.into_iter().map(|index| &self.plugins[index])
     }

@@ -26,8 +26,8 @@ const PHASES: [&str; 11] = [
     "ws_upstream_frame",
 ];
 
-/// The prefixes of the identifiers that a function needs to respond to a request, or to change more than its headers. `require`
-/// and similar functions allow anything.
+/// The prefixes of Lua identifiers that let a function respond to a request, or change more than the request's headers.
+/// `require` and similar functions are included because they can run arbitrary code.
 const RISKY_IDENTIFIER_PREFIXES: [&str; 24] = [
     "authenticate",
     "balancer",
@@ -80,8 +80,8 @@ pub(crate) fn may_answer_requests(plugin: &Plugin<'_>) -> bool {
             .any(|code| RISKY_CODE_PATTERN.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, "")))
 }
 
-/// Returns the `X-` request headers that the functions of `plugin` set. Upstreams trust them, so clients must not be able to
-/// send them when the functions do not run.
+/// Returns the `X-` request headers that the Lua functions of `plugin` set. Upstreams trust these headers. Weir does not run
+/// the functions, so it must prevent clients from supplying the headers.
 pub(crate) fn headers_set_by<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = lua_snippets(&plugin.config).into_iter();
     let names = code.flat_map(|code| SET_HEADER_PATTERN.captures_iter(code));

@@ -22,7 +22,8 @@ pub(crate) struct Scope {
 }
 
 impl<'a> Plugin<'a> {
-    /// Returns the keys `allow` and `deny` with their lists, including the entries under their names from before Kong 2.1.
+    /// Returns the plugin's `allow` and `deny` lists, each paired with its key. They include the entries of `whitelist` and
+    /// `blacklist`, the names used before Kong 2.1.
     pub(crate) fn allow_and_deny_lists(&self) -> [(&'static str, Vec<&'a str>); 2] {
         [("allow", "whitelist"), ("deny", "blacklist")]
             .map(|(key, legacy)| (key, [self.config.texts(key), self.config.texts(legacy)].concat()))

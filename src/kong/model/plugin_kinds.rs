@@ -7,7 +7,7 @@ use super::plugin::Plugin;
 /// The authentication plugins, in the order in which Kong runs them.
 pub(crate) const AUTH_PLUGINS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 
-/// The rate limiting plugins. Kong runs both on a request that has both.
+/// The rate limiting plugins. If both apply to a request, Kong runs both.
 pub const LIMIT_PLUGINS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
 /// The plugins that Weir converts and that never deny access.

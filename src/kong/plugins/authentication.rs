@@ -8,8 +8,8 @@ use crate::input::{Diagnostics, Record};
 use crate::model::{Model, Plugin};
 use crate::section::PutIfPresent as _;
 
-/// Returns the authentication `plugins` that decide access. Those that allow anonymous clients count only if all do. A client
-/// must satisfy every returned plugin that does not allow anonymous clients.
+/// Returns the authentication `plugins` that determine access. If some plugins reject anonymous clients, only those are
+/// returned, and a client must satisfy all of them. If every plugin allows anonymous clients, all are returned.
 pub(crate) fn effective_plugins<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
     let mut strict = plugins.clone();
     strict.retain(|plugin| anonymous_consumer_ref(plugin).is_none());
@@ -74,7 +74,7 @@ pub(crate) fn auth(
     item.set_if_some("anonymous", anonymous);
     match acl {
         Some(acl) => put_acl_groups(acl, &mut item, notes),
-        // `acl` also applies to preflight requests.
+        // Kong applies `acl` to CORS preflight requests too, so they bypass authentication only without `acl`.
         None if !runs_on_preflight => item.set("options_pass", true),
         None => {}
     }
@@ -172,8 +172,8 @@ fn api_key_locations(config: &Record<'_>) -> Vec<String> {
     names.into_iter().flat_map(for_name).collect()
 }
 
-/// Returns the name of the anonymous consumer `reference`. Returns `None` if it is unknown or a plugin may deny it access, so
-/// that anonymous clients are rejected.
+/// Returns the name of the consumer that `reference` assigns to anonymous clients. Returns `None` if the consumer is unknown or
+/// a plugin may deny it access. Anonymous clients are then rejected.
 fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
     let Some(index) = model.consumers.iter().position(|one| one.matches(reference)) else {
         let problem = "unknown consumer";

@@ -30,7 +30,8 @@ pub(crate) struct Rule {
     pub(crate) item: Item,
     pub(crate) mode: &'static str,
     name: String,
-    /// The path of `limit_by: path`. Kong counts all requests for exactly this path together, and the others by IP address.
+    /// The path of `limit_by: path`. Kong uses one counter for all requests to exactly this path, and counts other requests by
+    /// IP address.
     limit_by_path: Option<String>,
     /// The plugin's `namespace`. Kong shares counters among all plugins in a namespace.
     pub(crate) namespace: Option<String>,
@@ -149,7 +150,8 @@ fn strip_zero_fraction(number: &str) -> &str {
     number.strip_suffix(".0").unwrap_or(number)
 }
 
-/// Sets the rule's `by` key. Returns the path that needs a separate rule, for [`Rule::limit_by_path`].
+/// Sets the rule's `by` key. If the plugin has `limit_by: path` and the path needs a separate rule, returns that path for
+/// [`Rule::limit_by_path`].
 fn put_count_by(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
@@ -291,12 +293,12 @@ impl Rule {
             && normalized(self) == normalized(other)
     }
 
-    /// Whether the plugin needs two rules, of which only one counts a given request.
+    /// Returns whether the plugin needs two rules: one for its `limit_by` path, and one for all other requests.
     pub(crate) fn needs_separate_path_rule(&self) -> bool {
         self.limit_by_path.is_some()
     }
 
-    /// Returns the rule for the shared path, if there is one, followed by the rule for all other requests.
+    /// Returns the rule for the `limit_by` path, if there is one, followed by the rule for all other requests.
     pub(crate) fn split_by_path(self, names: &mut UniqueNames) -> Vec<Self> {
         let path_rule = self.limit_by_path.as_ref().map(|path| {
             let name = names.allocate(&format!("{}-path", self.name));

@@ -1,4 +1,4 @@
-//! Translates the plugins that become one key of a route or of `convert_global_plugins`.
+//! Translates the plugins that become one key of a route or of `all_routes`.
 
 use std::collections::HashSet;
 
@@ -96,7 +96,7 @@ fn convert_cors(plugin: &Plugin<'_>) -> Option<Item> {
     methods.retain(|method| !matches!(*method, "TRACE" | "CONNECT" | "*"));
     let mut headers = names("headers");
     if headers.contains(&"*") {
-        // In `*`, browsers include all headers but `Authorization`, and servers all headers.
+        // Browsers interpret `*` as all headers except `Authorization`, but servers intend it to mean all headers.
         headers.clear();
     }
     item.put_texts("methods", methods);

@@ -1,7 +1,7 @@
 //! Translates `request-transformer` and `response-transformer` into changes of headers and query parameters.
 //!
-//! Kong applies five kinds of changes in order, and several can affect one name. Each name gets the single change with the same
-//! result.
+//! Kong applies five kinds of changes in order, and several can affect the same header or parameter. These are combined into
+//! one change with the same result.
 
 use weir_config::document::{InterpolatedString, Item};
 use weir_config::{Template, header_change_error, sanitize_for_message};
@@ -20,7 +20,8 @@ const KONG_TO_WEIR_OPERATIONS: [(&str, &str); 5] = [
     ("append", "add"),
 ];
 
-/// Whether a plugin changes requests or responses. Only request values can be templates, in Kong and in Weir, or secrets.
+/// Whether a plugin changes requests or responses. Only values in request changes can be secrets or templates. Kong has the
+/// same restriction on templates.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Direction {
     Request,

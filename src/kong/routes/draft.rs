@@ -15,8 +15,8 @@ use crate::section::PutIfPresent as _;
 /// The maximum number of matches in all routes. Ordering them takes quadratic time.
 const TOTAL_MATCHES_MAX: usize = 5_000;
 
-/// One of the Weir routes generated from a Kong route. Plain paths, regex paths, the HTTPS redirect and rejected requests each
-/// get their own.
+/// One of the Weir routes generated from a Kong route. Separate routes are generated for plain paths, regex paths, the HTTPS
+/// redirect and rejected requests.
 pub(crate) struct RouteDraft {
     /// The index of the Kong route.
     pub(crate) kong_route: usize,
@@ -38,7 +38,7 @@ pub(crate) enum RequestHandling {
     StripRegexMatch(Vec<String>),
     /// Sends the client to HTTPS, with this status.
     RedirectToHttps(u16),
-    /// Rejects the request. Kong's route matches some of these requests, and protects them with a plugin.
+    /// Rejects the request. Used when Weir cannot reproduce the match conditions of a Kong route that a plugin protects.
     Reject,
 }
 

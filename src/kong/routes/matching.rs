@@ -1,7 +1,7 @@
 //! Reads the match conditions of a Kong route, and computes its rank.
 //!
-//! A route with an unsupported condition is skipped if it is public, so other routes may get its requests. If a plugin may deny
-//! access, no request may bypass it, so all requests that could match the route are rejected.
+//! A public route with an unsupported condition is skipped, so other routes may receive its requests. If the route has a plugin
+//! that may deny access, skipping it would bypass that plugin. All requests that could match such a route are rejected instead.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -27,7 +27,8 @@ pub(crate) struct MatchConditions {
     paths: Vec<Path>,
     /// The literal prefixes of the regex paths that Weir cannot match. All requests under them are rejected.
     fail_closed_prefixes: Vec<Path>,
-    /// Whether some condition is unsupported, so that all requests that meet the others are rejected.
+    /// Whether the route has a condition that Weir does not support. If so, all requests that meet the supported conditions are
+    /// rejected.
     has_unsupported_condition: bool,
     methods: Vec<String>,
     headers: Vec<(String, InterpolatedString)>,
@@ -92,7 +93,7 @@ impl MatchConditions {
     pub(crate) fn served_and_rejected_matchers(&self) -> (Vec<Matcher>, Vec<Matcher>) {
         let pattern = Path::Regex(String::new());
         let open = self.paths.iter().map(|path| self.build_matcher(path, path));
-        // Closed prefixes replace regular expressions, so they rank like them.
+        // Each rejected prefix replaces an unsupported regex path, so it gets the rank of a regex path.
         let rejected_paths = self.fail_closed_prefixes.iter();
         let closed = rejected_paths.map(|path| self.build_matcher(path, &pattern));
         if self.has_unsupported_condition {
@@ -246,7 +247,8 @@ impl MatchReader<'_> {
         record.warn(key, problem, instead);
     }
 
-    /// Returns the route's paths (`/` if it lists none), and the prefixes to close for unsupported regular expressions.
+    /// Returns the route's paths (`/` if it lists none), and the path prefixes to reject in place of unsupported regular
+    /// expressions.
     fn parse_served_and_rejected_paths(self, written: &[String], at: &Location) -> (Vec<Path>, Vec<Path>) {
         if written.is_empty() {
             return (vec![Path::Prefix("/".to_owned())], Vec::new());

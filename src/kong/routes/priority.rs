@@ -1,8 +1,9 @@
 //! Computes the route priorities that reproduce Kong's order of precedence.
 //!
-//! Kong's default router since 3.0, `traditional_compatible`, uses one order for all hosts: by the number of kinds of conditions,
-//! then hosts without a wildcard, then by headers, regular expressions and path length. Weir orders by host, then by path. A
-//! match gets a priority only where the two would choose differently for some request.
+//! Kong's default router since 3.0, `traditional_compatible`, uses one order for all hosts. It ranks routes by the number of
+//! condition kinds, then prefers hosts without a wildcard, and then compares headers, regular expressions and path length. Weir
+//! orders by host, then by path. A match gets an explicit priority only if Kong and Weir would choose different routes for some
+//! request.
 
 use std::cmp::Reverse;
 
@@ -136,7 +137,8 @@ impl Matcher {
         self.overlapping_host_pairs(other).all(before)
     }
 
-    /// Whether both have the same conditions apart from their hosts. Weir would reject the second as a duplicate.
+    /// Returns whether `self` and `other` have the same conditions apart from their hosts. Weir would reject the later match as
+    /// a duplicate.
     fn is_duplicate(&self, other: &Self) -> bool {
         let mut methods = [self.methods.clone(), other.methods.clone()];
         methods.iter_mut().for_each(|methods| methods.sort_unstable());

@@ -57,7 +57,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
     );
     assert_eq!(auth["options_pass"], true);
     assert_eq!(consumers[0]["tokens"][1]["secret"], json!(["base64:c2VjcmV0"]));
-    // Kong looks at no time unless it is told to.
+    // By default, Kong verifies no time claims of a token.
     let (auth, ..) = convert_auth_and_consumers(&kong_yaml_with_plugins("{name: jwt}", ""));
     assert_eq!(auth["tokens"]["verify"], "none");
 }
@@ -133,7 +133,7 @@ fn acl_groups_control_access_and_are_not_limit_groups() {
         found.contains("the `acl` plugin has no groups; set `allow` or `deny`"),
         "{found}"
     );
-    // Nobody asks who calls, so nobody may.
+    // Without an authentication plugin, no request belongs to an ACL group, so all are denied.
     let (config, findings) = convert_with_findings(&kong_yaml_with_plugins(
         "{name: acl, config: {allow: [gold]}}",
         "",

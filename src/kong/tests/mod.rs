@@ -243,7 +243,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert_eq!(consumers[0]["keys"].as_array().unwrap().len(), 2);
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
-    // As `printf alice-key | sha256sum` has it.
+    // The output contains only the key's hash, as computed by `printf alice-key | sha256sum`.
     let yaml = convert("kong.yml", CONSUMERS_YAML, SyncPolicyMapping::Followed)
         .unwrap()
         .yaml;

@@ -57,7 +57,7 @@ fn export_with_environment(kong: &Value, environment: &Environment) -> Result<Co
     export(&to_kong_files(kong), &|name| environment.get(name).cloned())
 }
 
-/// A Kong file with `values` in each setting that Weir expands, and `public` in some that it does not.
+/// Builds a Kong file with `values` in every setting in which Weir expands variables, and with `public` in some other settings.
 fn kong_json_with_values(
     [header, appended, query, key, password, jwt, health, condition]: [&str; 8],
     public: &str,
@@ -98,7 +98,8 @@ const TRICKY_LITERALS: [&str; 12] = [
     "'",
 ];
 
-/// Concatenates `parts`. Each is an index into `TRICKY_LITERALS` or, if larger, selects a kind of placeholder for `variable`.
+/// Builds a string from `parts`. Each part is an index into `TRICKY_LITERALS`. An index past the end selects one of the
+/// placeholder syntaxes for `variable`.
 fn join_literals_and_placeholders(parts: &[usize], variable: &str) -> String {
     let placeholders = [
         format!("{{vault://env/{}}}", variable.to_lowercase().replace('_', "-")),
@@ -129,13 +130,13 @@ proptest! {
         let mut secrets: Environment = names.iter().cloned().zip(values).collect();
         secrets.extend(environment(&[("PRIVATE", "hush-private"), ("REDIS", "hush-redis")]));
 
-        // The conversion sees other values than the gateway, or none.
+        // During the conversion, the variables are unset or have different values than when the gateway runs.
         let earlier = secrets.keys().filter(|_| is_set).map(|name| (name.clone(), format!("hush{name}")));
         let conversion = export_with_environment(&kong, &earlier.collect()).unwrap_or_else(|errors| panic!("{errors}"));
         let output = format!("{}{:?}", conversion.yaml, conversion.findings);
         prop_assert!(!output.contains("hush"), "{}", output);
 
-        // Sets each derived variable as its finding says.
+        // Set each derived variable to the value that its finding describes.
         let expected = config_from_kong(&kong, &secrets);
         for (index, name) in names.iter().enumerate() {
             let derived = format!("{name}_VALUE");

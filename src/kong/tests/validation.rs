@@ -173,7 +173,7 @@ fn servers_are_healthy_unless_kong_counts_their_status_against_them() {
         serde_json::json!(["200-403", "405-428", "430-499", "506-599"])
     );
     assert_eq!(checked.1, serde_json::json!([429, 500, 503]));
-    // Nothing counts against a server, so no check takes it out.
+    // Without a failure threshold, a check never marks a server unhealthy, so none is generated.
     assert!(upstream("active: {healthy: {interval: 5}}").0.is_null());
 }
 
@@ -188,7 +188,7 @@ fn an_export_may_have_thousands_of_routes_and_names_that_end_in_spaces() {
     ));
     assert_eq!(config.routes.len(), 1_100);
     assert_eq!(config.consumers[0].groups, ["gold"]);
-    // For `acl`, such a name is another one.
+    // For `acl`, a group name with leading whitespace is a different group.
     let (config, _) = convert_with_findings(&kong_yaml_with_service(
         "url: 'http://h', routes: [{name: r}], plugins: [{name: key-auth}, {name: acl, config: {allow: [' gold']}}]",
         "consumers: [{username: ann, id: a, acls: [{group: gold}]}]",

@@ -69,7 +69,8 @@ pub(crate) fn put_health_checks(record: &Record<'_>, item: &mut Item, notes: &Di
     item.put("health", health);
 }
 
-/// Converts passive checks to `ejection`. Kong ejects a server only if they are configured, and until an active check passes.
+/// Converts Kong's passive health checks to `ejection`. Kong ejects a server only if passive checks are configured. The server
+/// then stays ejected until an active check passes.
 fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let (healthy, unhealthy) = (passive.read_record("healthy"), passive.read_record("unhealthy"));
     healthy.ignore_fields(&["http_statuses", "successes"]);

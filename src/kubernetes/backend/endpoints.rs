@@ -100,8 +100,8 @@ fn is_serving(endpoint: &Endpoint) -> bool {
     endpoint.conditions.serving.unwrap_or_else(|| is_ready(endpoint))
 }
 
-/// Returns the addresses in `slice` for a Service port. The slice lists the port under the Service's port name, with the pods'
-/// port number, even for a named `targetPort`.
+/// Returns the pod addresses in `slice` for a Service port. The slice's port is found by the name of the Service port. It holds
+/// the pods' port number, even if `targetPort` is a name.
 fn slice_addresses(
     slice: &EndpointSlice,
     port: &ServicePort,

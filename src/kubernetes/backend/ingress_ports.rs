@@ -39,8 +39,8 @@ pub(crate) fn service_port(service: &IngressService, namespace: &str, objects: &
     })
 }
 
-/// Resolves the port of an Ingress backend as ingress-nginx does: it takes the first port with that number, name or
-/// `targetPort` (`serviceEndpoints` in its controller.go), and connects to the `targetPort` of an ExternalName Service.
+/// Resolves the port of an Ingress backend as ingress-nginx does (`serviceEndpoints` in its controller.go). Selects the first
+/// Service port whose number, name or `targetPort` matches. For an ExternalName Service, returns the `targetPort`.
 pub(crate) fn nginx_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     let Some(Service { spec, .. }) = objects.parse(Kind::Service, &Name::new(namespace, &*service.name))
     else {

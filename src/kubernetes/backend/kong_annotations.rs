@@ -1,7 +1,7 @@
 //! Kong's annotations on Services, which specify how a backend is called.
 //!
-//! Each annotation takes effect or adds a note, which becomes an Event. If one that secures the connection cannot be applied, the
-//! Service is not called at all.
+//! Each annotation is either applied or reported in a Kubernetes Event. If an annotation that secures the connection cannot be
+//! applied, no requests are sent to the Service.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +74,8 @@ impl ServiceSettings {
                 self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX);
             }
             "read-timeout" => self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX),
-            // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.
+            // Weir has one timeout for reads and writes. Without `read-timeout`, which is processed first, raise that timeout
+            // to `write-timeout` if the default is shorter.
             "write-timeout"
                 if self.read_timeout_ms.is_none()
                     && value

@@ -75,7 +75,8 @@ impl Upstream {
         format!("{}{protocol}{}", self.counter_key(), self.options.name_suffix())
     }
 
-    /// Returns the key for `by: upstream`, which does not depend on connection settings.
+    /// Returns the rate limit counter key of this upstream, for rules with `by: upstream`. The key does not depend on
+    /// connection settings.
     pub(crate) fn counter_key(&self) -> String {
         format!("{}_{}_{}", self.service.namespace, self.service.name, self.port)
     }
@@ -102,7 +103,7 @@ impl Upstream {
         self.tls.as_ref().is_some_and(|tls| tls.client_cert.is_none())
     }
 
-    /// Uses the client `certificate` of `gateway`, if the upstream uses TLS and has none.
+    /// Sets the client `certificate` of `gateway` on the upstream, if the upstream uses TLS and has no client certificate yet.
     pub(crate) fn set_client_cert(&mut self, certificate: &Certificate, gateway: &Name) {
         if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client_cert.is_none()) {
             tls.client_cert = Some(certificate.clone());

@@ -10,7 +10,8 @@ use crate::ingress::{DEFAULT_CLASS_ANNOTATION, REPLACEABLE_CONTROLLERS};
 use crate::options::{CLASS_ANNOTATION, KONG_CONTROLLER, Options};
 use crate::resources::{Kind, Name, Objects, WEIR_GROUP};
 
-/// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
+/// Adds the Ingress and Gateway classes that are referenced but missing from the input. Returns a message for each assumption
+/// made.
 pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     let mut assumptions = take_over_chart_classes(objects, options);
     let has_classes = objects.iter(Kind::IngressClass).next().is_some();
@@ -23,7 +24,8 @@ pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> V
     let gateway_classes = used(Kind::Gateway, |gateway| {
         gateway["spec"]["gatewayClassName"].as_str()
     });
-    // An input with IngressClasses shows which ones the cluster has. Weir's chart adds its own.
+    // If the input has IngressClasses, assume that the list is complete, except for the `weir` class that Weir's Helm chart
+    // installs.
     for class in ingress_classes
         .iter()
         .filter(|class| !has_classes || class.as_deref() == Some("weir"))
@@ -57,8 +59,8 @@ pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> V
     assumptions
 }
 
-/// Adopts the classes of all releases of Weir's Helm chart, each of which has its own controller name, unless the configuration
-/// sets a name. Returns the assumptions made.
+/// Treats the classes of every release of Weir's Helm chart as belonging to this controller, although each release has a
+/// different controller name. Does nothing if the configuration sets a controller name. Returns the assumptions made.
 fn take_over_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     let mut assumptions = Vec::new();
     if options.controller != Options::default().controller {

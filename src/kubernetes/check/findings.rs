@@ -52,7 +52,7 @@ impl<'a> Findings<'a> {
                 .push(&event.message);
         }
         for gap in &translation.unenforced_objects {
-            // Events usually report the same problems.
+            // Add this message only if no Event has reported a problem for the object, to avoid duplicates.
             let problems = findings.problems.entry((gap.kind, &gap.name));
             problems.or_insert_with(|| vec![&gap.message]);
         }
@@ -140,8 +140,8 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// Returns the result and reason for an Ingress that Weir does not adopt. One that seems to be written for ingress-nginx counts
-/// as closed, because it would lose its controller.
+/// Returns the result and reason for an Ingress that Weir does not adopt. If the Ingress appears to be written for
+/// ingress-nginx, the result is `Closed`, because no controller would serve it after the migration.
 fn unmanaged_ingress_result(ingress: &serde_json::Value) -> (CheckResult, String) {
     let annotations = ingress["metadata"]["annotations"].as_object();
     let mut annotations = annotations.into_iter().flatten();

@@ -11,10 +11,10 @@ use crate::resources::{Kind, Name};
 /// The maximum size of an input, in bytes. 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
 
-/// The maximum number of errors per input. Text with more errors is not a manifest.
+/// The maximum number of errors per input. An input with more errors is assumed not to be a manifest.
 const ERRORS_MAX: usize = 100;
 
-/// Kinds that route requests for a controller that Weir replaces, but that Weir does not read.
+/// The routing resource kinds of the controllers that Weir replaces. Weir does not read these kinds.
 const UNSUPPORTED_KINDS: [&str; 7] = [
     "KongIngress",
     "KongUpstreamPolicy",
@@ -76,7 +76,7 @@ impl ManifestFile {
         let mut objects = Vec::new();
         flatten(parsed.values.into(), None, &mut objects);
         self.object_count += objects.len();
-        // The items of a list have no known lines.
+        // Line numbers are not known for the individual items of a list.
         let mut subject = (objects.len() == 1).then(String::new);
         for object in objects {
             match (read_document(object), parsed.first_line) {
@@ -98,7 +98,8 @@ impl ManifestFile {
     }
 }
 
-/// Collects the objects in `value`. The items of a typed list, such as `IngressList`, may omit the `list`'s kind and version.
+/// Appends the objects in `value` to `objects`, flattening lists. Items of a typed list, such as `IngressList`, may omit their
+/// kind and API version. `list` supplies both for such items.
 fn flatten(mut value: Value, list: Option<(&str, &Value)>, objects: &mut Vec<Value>) {
     if let Value::Array(items) = value {
         return items.into_iter().for_each(|item| flatten(item, list, objects));
@@ -127,7 +128,7 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     let group = version.split_once('/').map_or("", |(group, _)| group);
     let known = Kind::ALL.into_iter().find(|known| known.resource().kind == kind);
     let is_removed = kind == "Ingress" && (group == "extensions" || version == "networking.k8s.io/v1beta1");
-    // Other projects use some of these names in their own groups.
+    // Also compare the API group, because other projects define kinds with the same names.
     let known = known.filter(|known| known.resource().group == group || is_removed || version.is_empty());
     if known.is_none() && !UNSUPPORTED_KINDS.contains(&&*kind) && !is_misspelled_kind(&kind) {
         return Ok(None);
@@ -152,7 +153,8 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     Ok(Some(Document { kind, name, content }))
 }
 
-/// Whether no API server could have `kind`, so that it may be a typo for a kind that Weir reads.
+/// Returns whether `kind` looks like a typo: it has a non-alphanumeric character, or differs only in case from a kind that Weir
+/// reads.
 fn is_misspelled_kind(kind: &str) -> bool {
     let is_other_case =
         |known: &Kind| known.resource().kind != kind && known.resource().kind.eq_ignore_ascii_case(kind);

@@ -71,7 +71,8 @@ impl Manifests {
         }
     }
 
-    /// Returns the `creationTimestamp` for a manifest without one: that of the object it replaces, or else the latest possible.
+    /// Returns the `creationTimestamp` for an object that has none. If the object replaces an earlier one with the same kind
+    /// and name, the earlier timestamp is used. Otherwise the latest possible timestamp is used.
     fn default_creation_timestamp(&self, kind: Kind, name: &Name) -> String {
         let replaced = self.objects.metadata(kind, name);
         replaced.map_or_else(|| LATEST_TIMESTAMP.to_owned(), |one| one.creation_timestamp)

@@ -6,7 +6,8 @@ use weir_config::yaml::{Bounds, Budget, serde_options};
 
 use super::input::MANIFEST_BYTES_MAX;
 
-/// The size limits for parsing. Real manifests have more than 16 bytes per value.
+/// The size limits for parsing. The limit on the number of values assumes at least 16 bytes per value, which holds for real
+/// manifests.
 const PARSE_LIMITS: Bounds = Bounds {
     bytes_max: MANIFEST_BYTES_MAX,
     nodes_max: MANIFEST_BYTES_MAX / 16,
@@ -39,7 +40,8 @@ pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument
     }))
 }
 
-/// Splits `text` before each `---`, which no YAML value can contain at the start of a line. Returns the first line of each part.
+/// Splits `text` into YAML documents, and returns each with its first line number. Splits before each `---` at the start of a
+/// line, which cannot occur inside a YAML value.
 fn split_documents(text: &str) -> Vec<(u64, &str)> {
     let (mut parts, mut start, mut offset) = (Vec::new(), (1, 0), 0);
     let mut follows_directive = false;

@@ -122,7 +122,8 @@ impl Action {
 }
 
 impl RuleContext<'_> {
-    /// Returns the status for a request without a backend. gRPC clients map 503 to `UNAVAILABLE_STATUS`.
+    /// Returns the HTTP status for a request without a backend: 503 for a `GRPCRoute`, and 500 otherwise. gRPC clients map 503
+    /// to `UNAVAILABLE`.
     pub(crate) fn no_backend_status(self) -> u16 {
         if self.kind == Kind::GrpcRoute { 503 } else { 500 }
     }

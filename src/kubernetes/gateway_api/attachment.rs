@@ -62,7 +62,8 @@ pub(crate) fn attach_routes(
     routes.iter().map(&mut attach).collect()
 }
 
-/// Returns the listeners of `gateway`, or of its `set`, that accept `route`. Each step narrows the candidates.
+/// Returns the indexes of the listeners that accept `route`. The candidates are the listeners of the `ListenerSet` at index
+/// `set`, or of `gateway` itself if `set` is `None`.
 fn select_listeners(
     route: &Route<'_>,
     parent: &ParentRef,
@@ -123,8 +124,8 @@ fn common_hosts(route: &Route<'_>, listener: &Listener) -> Vec<Hostname> {
     shared.cloned().collect()
 }
 
-/// The hostnames in use on each listener, by route kind. Of an `HTTPRoute` and a `GRPCRoute` for one host, only the older is
-/// accepted.
+/// The hostnames in use on each listener, by route kind. If an `HTTPRoute` and a `GRPCRoute` use the same hostname, only the
+/// older route is accepted.
 #[derive(Default)]
 struct HostClaims(BTreeMap<(ListenerId, Kind), BTreeSet<Hostname>>);
 

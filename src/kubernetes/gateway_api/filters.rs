@@ -118,7 +118,8 @@ pub(crate) fn mirror_fraction(mirror: &Mirror) -> Result<String, Problem> {
     Ok(format!("{}.{:03}", permille / 1000, permille % 1000))
 }
 
-/// Translates a CORS filter. For a `*` in methods or headers, Weir allows those that the preflight requests.
+/// Translates a CORS filter. If the allowed methods or headers contain `*`, Weir allows all methods or headers listed in the
+/// preflight request.
 pub(crate) fn translate_cors(spec: &Cors, origin: &Origin) -> Item {
     let is_any = |texts: &[String]| texts.iter().any(|text| text == "*");
     let mut item = Item::section(origin);
@@ -146,7 +147,8 @@ pub(crate) fn translate_cors(spec: &Cors, origin: &Origin) -> Item {
     item
 }
 
-/// Translates the `timeouts` of a rule to route keys. `total_timeout` overrides shorter defaults by itself.
+/// Translates the `timeouts` of a rule to route keys. Shorter default timeouts need no adjustment for `total_timeout`, because
+/// it overrides them.
 pub(crate) fn translate_timeouts(
     spec: &Timeouts,
     origin: &Origin,

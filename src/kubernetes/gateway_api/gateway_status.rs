@@ -76,7 +76,7 @@ pub(crate) fn class_status(
     updated_status(Kind::GatewayClass, (class.name, &class.metadata), current, new)
 }
 
-/// Returns the statuses of a Gateway and its `ListenerSet`s. `route_counts_by_listener` has the number of routes attached to each listener.
+/// Returns the statuses of a Gateway and its `ListenerSet`s. `route_counts` has the number of routes attached to each listener.
 pub(crate) fn gateway_statuses(
     gateway: &Gateway<'_>,
     service: &ServiceState,
@@ -122,7 +122,7 @@ pub(crate) fn gateway_statuses(
     });
     let addresses: Vec<_> = ingress.take(STATUS_ADDRESSES_MAX).collect();
     let conditions = gateway_conditions(gateway, service, &addresses);
-    // DNS records follow the addresses, so those of a previous controller stay until there are new ones.
+    // Keep the addresses of the previous controller until Weir has new ones, because DNS records are derived from them.
     let previous = current["addresses"].as_array().filter(|_| addresses.is_empty());
     let addresses = previous.cloned().unwrap_or(addresses);
     let mut new = json!({
@@ -216,7 +216,8 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let unavailable = Some(no_port()).filter(|_| !has_port);
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
-    // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
+    // The conformance suite expects a listener conflict to be reported as the condition's reason, but only for listeners of a
+    // ListenerSet.
     let conflict = listener.conflict.as_ref();
     let conflict = conflict.filter(|_| listener.listener_set_index.is_some());
     let unserved = Some(&invalid).filter(|_| !is_served(listener, service));

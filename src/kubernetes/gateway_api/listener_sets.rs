@@ -110,7 +110,8 @@ fn check_parent(
     })
 }
 
-/// The conflict of `listener`, a part of `set`, with the `earlier` listeners. The message does not name other tenants' objects.
+/// Returns a problem if `listener`, which belongs to `set`, conflicts with one of the `earlier` listeners. The message does not
+/// name other tenants' objects.
 fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) -> Option<Problem> {
     let port = listener.port;
     let mut specs = set.listeners.iter().filter_map(Lenient::valid);

@@ -190,8 +190,8 @@ fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientCertValidat
 /// Returns the CA certificates that `validation` references, as PEM.
 ///
 /// # Errors
-/// The mode is unsupported or no CA certificate is valid. The listener is then not accepted, because it would admit all clients
-/// or none.
+/// Fails if the validation mode is unsupported or no CA certificate is valid. The listener is then not accepted, because it
+/// would admit either all clients or none.
 fn client_ca(
     validation: &ClientCertValidation,
     namespace: &str,
@@ -234,7 +234,7 @@ pub(super) fn mark_conflicts(listeners: &mut [Listener]) {
     }
 }
 
-/// Marks the HTTPS listeners that share a port and some hosts with another one.
+/// Marks each HTTPS listener whose hostname overlaps that of another HTTPS listener on the same port.
 pub(super) fn mark_host_overlaps(listeners: &mut [Listener]) {
     let is_secure = |one: &Listener| one.protocol == Some(Protocol::Https);
     for index in 0..listeners.len() {
@@ -276,7 +276,7 @@ impl AllowedNamespaces {
             Self::All => true,
             Self::Same => owner.namespace == namespace,
             Self::Selected(selector) => {
-                // If the Namespace cannot be read, the absence of a label proves nothing.
+                // If the Namespace cannot be read, its labels are unknown and must not be treated as absent.
                 let is_known = objects.get(Kind::Namespace, &Name::new("", namespace)).is_some();
                 let mut expressions = selector.match_expressions.iter();
                 (is_known || expressions.all(|one| one.key == NAMESPACE_NAME_LABEL))

@@ -42,7 +42,8 @@ pub(crate) fn read_routes<'o>(
             matches: rule.matches.iter().map(Match::from_grpc).collect(),
             filters: &rule.filters,
             backends: &rule.backend_refs,
-            // A GRPCRoute has no timeouts. Each call has the deadline of its client, which no default may undercut.
+            // A GRPCRoute has no timeouts. The client sets the deadline of each call, and a default timeout must not shorten
+            // it.
             timeouts: Timeouts {
                 request: Some("0s".to_owned()),
                 backend_request: None,

@@ -18,7 +18,8 @@ const GATEWAY_POD_PORT_RANGE: RangeInclusive<u16> = 10_000..=32_767;
 /// The annotation with the namespace and name of a Service's Gateway.
 const GATEWAY_ANNOTATION: &str = "weir-gateway.github.io/gateway";
 
-/// The annotation on the Service of the Ingresses that stores the last settings from the ConfigMap of ingress-nginx.
+/// The annotation that stores the last known settings from the ConfigMap of ingress-nginx. It is set on the Service that all
+/// Ingresses share.
 pub(crate) const NGINX_SETTINGS_ANNOTATION: &str = "weir-gateway.github.io/nginx-settings";
 
 /// The state of a Gateway's Service.
@@ -115,7 +116,8 @@ fn gateway_ports(gateway: &Gateway<'_>) -> BTreeSet<u16> {
     supported.map(|listener| listener.port).collect()
 }
 
-/// Reports the Gateways whose Service sends clients to a port that this pod cannot use, until the leader moves the port.
+/// Reports each Gateway whose Service has a target port that this pod cannot use. The problem lasts until the leader assigns a
+/// different port.
 pub(crate) fn report_blocked_ports(
     gateways: &[Gateway<'_>],
     states: &[ServiceState],
@@ -188,7 +190,7 @@ fn is_allowed_metadata_key(key: &str, options: &Options) -> bool {
     patterns.any(|pattern| matches_wildcard(pattern, key))
 }
 
-/// A message about the annotations and labels of `gateway` that its Service does not get.
+/// Returns a warning about the annotations and labels of `gateway` that are not copied to its Service.
 pub(crate) fn ignored_metadata_warning(
     gateway: &Gateway<'_>,
     options: &Options,

@@ -23,8 +23,8 @@ impl HostSharingPolicy {
         }
     }
 
-    /// Returns the tenant of `namespace` on `host`: the namespace itself or, on a shared host, the empty string for all
-    /// namespaces.
+    /// Returns the tenant that `namespace` belongs to on `host`. Normally each namespace is a separate tenant. On a shared
+    /// host, all namespaces form one tenant, named by the empty string.
     pub(crate) fn tenant_on_host<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
         if self.shared_hosts.iter().any(|shared| shared.covers(host)) {
             ""
@@ -47,7 +47,8 @@ impl HostSharingPolicy {
 pub(crate) struct HostOwners<'n>(BTreeMap<Hostname, &'n str>);
 
 impl<'n> HostOwners<'n> {
-    /// Returns the owner of `host`, or else of the nearest wildcard that covers it, if that is a tenant other than `tenant`.
+    /// Returns the owner of `host` if it is a tenant other than `tenant`. If the host itself has no owner, uses the owner of
+    /// the nearest wildcard that covers it.
     pub(crate) fn conflicting_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
         let wildcards = host.covering_wildcards();
         let owner = std::iter::once(host)
@@ -65,7 +66,7 @@ impl<'n> HostOwners<'n> {
     }
 }
 
-/// Removes from each route the hostnames that an older route of another namespace has on the same Gateway.
+/// Removes a hostname from a route if an older route of another namespace uses that hostname on the same Gateway.
 pub(crate) fn enforce_host_ownership(
     routes: &mut [Route<'_>],
     (gateways, attachments): (&[Gateway<'_>], &[Vec<Attachment>]),

@@ -13,7 +13,8 @@ use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, StatusUpdate, multi_c
 use crate::resources::{GATEWAY_API_GROUP, Kind, Name};
 use crate::route_model::Route;
 
-/// Returns the status of `policy`, with an entry for each of `gateways`, or `None` if it has and had no such entry.
+/// Returns the status of `policy`, with an entry for each of `gateways`. Returns `None` if Weir has no entries to write or
+/// remove.
 fn policy_status<'g>(
     policy: &TlsPolicy<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'g>>,
@@ -21,7 +22,7 @@ fn policy_status<'g>(
 ) -> Option<StatusUpdate<Value>> {
     let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
         let name = gateway.object.name;
-        // The Gateway of the Ingresses is not a Kubernetes object, so their Service represents it.
+        // The Gateway that all Ingresses share is not a Kubernetes object, so the status names its Service instead.
         let (group, kind, name, controller) = match name.name == INGRESS_GATEWAY {
             true => ("", "Service", &ingress_service_name(options), &options.controller),
             false => (GATEWAY_API_GROUP, "Gateway", name, &gateway.controller_name),

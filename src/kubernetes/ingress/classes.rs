@@ -1,4 +1,4 @@
-//! Selects the `IngressClass`es that Weir adopts, each with the controller whose behavior applies.
+//! Selects the `IngressClass`es that Weir manages, and determines which controller Weir emulates for each.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use crate::options::Options;
 use crate::resources::spec::ingress::IngressClassSpec;
 use crate::resources::{Kind, Objects};
 
-/// The default class and the controller name of each replaceable controller. The class name applies even without an IngressClass.
+/// The Ingress controllers that Weir can replace, as pairs of default class name and controller name. The class name is
+/// recognized even if no IngressClass has that name.
 pub(crate) const REPLACEABLE_CONTROLLERS: [(&str, &str); 2] = [
     ("kong", "ingress-controllers.konghq.com/kong"),
     ("nginx", "k8s.io/ingress-nginx"),
@@ -15,7 +16,7 @@ pub(crate) const REPLACEABLE_CONTROLLERS: [(&str, &str); 2] = [
 /// The annotation that marks the default IngressClass.
 pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 
-/// The adopted IngressClasses, each with the controller whose behavior applies.
+/// The IngressClasses that Weir manages, each with the controller that Weir emulates for it.
 pub(super) struct ManagedIngressClasses {
     controller_by_class: BTreeMap<String, &'static str>,
     /// The controller for Ingresses without a class.
@@ -53,7 +54,7 @@ impl ManagedIngressClasses {
         }
     }
 
-    /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.
+    /// Returns the controller that Weir emulates for `class`, or `None` if Weir does not manage the class.
     pub(super) fn emulated_controller(&self, class: Option<&str>) -> Option<&'static str> {
         class.map_or(self.default_controller, |class| {
             self.controller_by_class.get(class).copied()

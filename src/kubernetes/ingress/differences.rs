@@ -13,9 +13,11 @@ struct NginxDifference {
 }
 
 enum AppliesTo {
-    /// Applies to every Ingress of ingress-nginx, or the manifest does not show whether it applies.
+    /// The difference is listed for every Ingress of ingress-nginx. Either it always applies, or a manifest does not show
+    /// whether it does.
     AllIngresses,
-    /// Applies to Ingresses with a path that passes this test. The string describes them in the manual.
+    /// The difference applies to Ingresses with a path that passes the test function. The string describes those Ingresses in
+    /// the manual.
     MatchingPaths(
         #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))] &'static str,
         fn(&Ingress<'_>, &PathEntry<'_>, &Options) -> bool,

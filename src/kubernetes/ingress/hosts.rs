@@ -13,7 +13,8 @@ use crate::gateway_api::HostSharingPolicy;
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{Hostname, Name};
 
-/// The Ingresses of one host that are merged: those of one namespace, or on a shared host all those of ingress-nginx.
+/// Identifies a group of Ingresses whose settings for one host are merged. Normally a group is one namespace. On a shared host,
+/// all Ingresses of ingress-nginx form one group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct MergeGroup<'i> {
     is_nginx: bool,
@@ -28,7 +29,7 @@ pub(crate) struct Hosts<'i> {
     tenancy: &'i HostSharingPolicy,
 }
 
-/// The settings of one host, for one group.
+/// The merged settings of one host, for one group of Ingresses.
 #[derive(Default)]
 pub(crate) struct HostSettings<'i> {
     /// The age rank of the host's oldest Ingress, and of its oldest one with TLS. Lower is older.
@@ -39,14 +40,14 @@ pub(crate) struct HostSettings<'i> {
     pub(crate) older_ingress: Option<&'i Name>,
     /// Whether a namespace that used the host earlier has `tls` for it.
     pub(crate) older_has_tls: bool,
-    /// The Ingress of an earlier namespace that gets the host's TLS connections by passthrough.
+    /// The Ingress that receives the host's TLS connections by passthrough, if it is in a namespace that used the host earlier.
     pub(crate) passthrough_owner: Option<&'i Name>,
     /// Whether all paths of the host are regular expressions.
     pub(crate) has_regex_paths: bool,
     pub(crate) has_tls: bool,
     /// Whether some paths of the host may redirect to HTTPS.
     pub(crate) may_redirect: bool,
-    /// The reason why all paths of the host are closed.
+    /// The reason why all paths of the host reject every request.
     pub(crate) fail_closed_reason: Option<String>,
     pub(crate) aliases: Vec<Hostname>,
     /// The redirect of `app-root`.
@@ -93,8 +94,8 @@ impl<'i> Hosts<'i> {
         hosts
     }
 
-    /// Whether another Ingress serves the host `name`, which disables the redirect of `ingress` from that host. Newer Ingresses
-    /// of other namespaces do not count.
+    /// Whether another Ingress serves the host `name`. If so, `ingress` does not redirect the requests for that host. Newer
+    /// Ingresses of other namespaces do not count.
     pub(crate) fn is_redirect_source_taken(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let tenant = self
             .tenancy
@@ -188,8 +189,8 @@ impl<'i> Hosts<'i> {
         }
     }
 
-    /// Drops each alias that is the host of an Ingress, as ingress-nginx does, unless that Ingress is newer and from another
-    /// namespace.
+    /// Drops each host alias that an Ingress already uses as its host, as ingress-nginx does. The alias is kept if that Ingress
+    /// is newer and in another namespace.
     fn drop_taken_aliases(&mut self) {
         let mut users = BTreeMap::<Hostname, Vec<_>>::new();
         for (name, groups) in &self.by_name {
@@ -238,7 +239,8 @@ fn inherit_from_older_groups<'i>(name: &str, groups: &mut HostSettingsByGroup<'i
     }
 }
 
-/// Leaves unmatched requests to the oldest tenant, and only if all of its Ingresses belong to ingress-nginx.
+/// Decides which group of Ingresses answers the requests that match no path. Only the oldest tenant may, and only if all of its
+/// Ingresses belong to ingress-nginx.
 fn assign_unmatched_requests(groups: &mut HostSettingsByGroup<'_>) {
     let has_other_class = groups
         .iter()
@@ -293,8 +295,8 @@ impl<'i> HostSettings<'i> {
         }
     }
 
-    /// Returns the other Ingress that takes all requests of `path`, or of the default backend for `None`. ingress-nginx drops a
-    /// shadowed path along with its redirects.
+    /// Returns the other Ingress that takes all requests for `path`, if any. A `path` of `None` stands for the default backend.
+    /// ingress-nginx drops such a shadowed path along with its redirects.
     pub(crate) fn shadowed_by(
         &self,
         ingress: &Ingress<'_>,
@@ -332,8 +334,10 @@ impl<'i> HostSettings<'i> {
         }
     }
 
-    /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
-    /// ranks higher. Returns whether any other path ranks between the two.
+    /// Whether the Prefix path `one` needs a separate route with a trailing slash.
+    ///
+    /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. On a host with regular expressions, `/a/` ranks
+    /// higher because it is longer. The separate route is needed if another path ranks between the two.
     pub(crate) fn needs_trailing_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
         let (options, path) = (&ingress.options, &*one.path);
         let is_plain =
@@ -371,8 +375,8 @@ impl<'i> HostSettings<'i> {
     }
 }
 
-/// Returns the text of `path` and whether it is exact. The types Prefix and ImplementationSpecific compete for the same
-/// requests.
+/// Returns the key that identifies duplicate paths: the text of `path`, and whether its type is Exact. The types Prefix and
+/// ImplementationSpecific share a key, because they compete for the same requests.
 fn path_owner_key(path: &IngressPath) -> (&str, bool) {
     let text = if is_root_path(path) { "/" } else { &path.path };
     (text, path.path_type == "Exact")

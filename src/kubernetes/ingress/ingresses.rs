@@ -111,7 +111,7 @@ impl<'o> Ingresses<'o> {
         self.all.iter().any(|ingress| ingress.options.is_passthrough)
     }
 
-    /// Returns the advisory messages, which do not describe a difference from the previous controller.
+    /// Returns the advisories: informational messages that do not indicate a change from the previous controller's behavior.
     pub(crate) fn advisory_messages(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         self.all.iter().flat_map(|one| {
             let advisories = one.options.advisories.iter();

@@ -19,7 +19,7 @@ pub(crate) struct HostTlsPassthrough<'i> {
 
 impl<'i> HostTlsPassthrough<'i> {
     pub(crate) fn add_ingress(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
-        // cert-manager's temporary solver must not change who terminates TLS.
+        // cert-manager's temporary solver Ingress must not affect whether Weir or the backend terminates TLS.
         if !paths.is_empty() && paths.iter().all(|one| one.path.starts_with(ACME_PREFIX)) {
             return;
         }

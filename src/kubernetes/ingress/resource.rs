@@ -39,8 +39,8 @@ impl Ingress<'_> {
         hosts.into_iter().map(labeled).collect()
     }
 
-    /// Warns that another Ingress gets some of this one's requests. If this one may restrict access, also reports it as
-    /// unenforced.
+    /// Warns that another Ingress takes some requests of this Ingress. If this Ingress may restrict access, also reports that
+    /// its restriction is not enforced.
     pub(crate) fn warn_shadowed_path(&self, message: String, diagnostics: &mut Diagnostics) {
         match self.may_restrict_access() {
             true => diagnostics.warn_unenforced(self.key(), message),

@@ -62,8 +62,8 @@ impl Ingresses<'_> {
         certificates
     }
 
-    /// Returns the certificates that the Ingresses name, oldest first. Each is served for the hosts that no older certificate
-    /// has.
+    /// Returns the certificates that the Ingresses reference, oldest first. If several certificates are listed for one host,
+    /// the oldest is served.
     fn referenced_certificates(
         &self,
         keychain: CertificateLoader<'_>,
@@ -120,7 +120,8 @@ impl Ingresses<'_> {
 #[derive(Default)]
 struct Certificates {
     list: Vec<Certificate>,
-    /// The index of the latest entry in `list`, by Secret and by whether the entry has no hosts.
+    /// The index of the most recent entry in `list` for each key. The key is the Secret's name and whether the entry's host
+    /// list is empty.
     index_by_secret: BTreeMap<(Name, bool), usize>,
 }
 

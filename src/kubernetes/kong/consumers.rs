@@ -31,7 +31,8 @@ const LIST_KEY_BY_CREDENTIAL_TYPE: [(&str, &str); 7] = [
     ("oauth2", "oauth2_credentials"),
 ];
 
-/// The consumer or group that a plugin is scoped to, as its type and name in a Kong file; `None` for all clients.
+/// The consumer or group that a plugin is scoped to, identified by its type and name in Kong's declarative configuration.
+/// `None` means that the plugin applies to all clients.
 pub(crate) type ConsumerScope = Option<(&'static str, String)>;
 
 /// All Kong consumers and consumer groups, and the plugins that they reference.
@@ -39,9 +40,11 @@ pub(crate) type ConsumerScope = Option<(&'static str, String)>;
 pub(crate) struct Consumers {
     consumers: Vec<(ObjectKey, Item)>,
     groups: Vec<(ObjectKey, Item)>,
-    /// By plugin: the consumers and groups that reference it, with their type and name in a Kong file.
+    /// The consumers and groups that reference each plugin. Each entry has the type and name used in Kong's declarative
+    /// configuration, and the object key.
     plugin_referrers: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
-    /// The referenced plugins that may be restricted to their consumers on a route.
+    /// The referenced plugins that can be scoped to consumers. On a route, such a plugin may apply only to the consumers that
+    /// reference it.
     consumer_scopable_plugins: BTreeSet<ObjectKey>,
     /// The consumers and groups that are omitted, for example because an older one has the same name.
     pub(crate) rejected: BTreeMap<ObjectKey, Problem>,
@@ -85,7 +88,7 @@ impl Consumers {
                         naming.insert((scope_key, name.to_owned(), key.clone()));
                         continue;
                     }
-                    // These run before the consumer is known.
+                    // Authentication plugins run before the consumer is known.
                     Ok((_, plugin)) => {
                         format!("plugin `{plugin}` cannot be scoped to a consumer; the reference is ignored")
                     }
@@ -125,8 +128,7 @@ impl Consumers {
         self.consumers.is_empty() && self.groups.is_empty()
     }
 
-    /// Whether `plugin` applies only to the consumer or group `caller` on the routes of `namespace`, because `caller`
-    /// references it.
+    /// Whether the reference from the consumer or group `caller` scopes `plugin` to that caller on the routes of `namespace`.
     fn is_plugin_scoped_to(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
         self.consumer_scopable_plugins.contains(plugin) && caller.1.namespace == namespace
     }
@@ -137,7 +139,7 @@ impl Consumers {
         references.any(|(.., caller)| self.is_plugin_scoped_to(caller, plugin, namespace))
     }
 
-    /// Returns a warning for each consumer or group that references `plugin` without restricting it on the routes of
+    /// Returns a warning for each consumer or group whose reference to `plugin` fails to scope the plugin on the routes of
     /// `namespace`.
     pub(crate) fn scope_warnings(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
         let reason = if self.consumer_scopable_plugins.contains(plugin) {
@@ -165,8 +167,8 @@ impl Consumers {
         }
     }
 
-    /// Returns the consumers that reference `plugin` in the namespaces that `is_selected` accepts. For a namespace without such
-    /// consumers, returns the groups that do.
+    /// Returns the consumers that reference `plugin`, in the namespaces for which `is_selected` is true. If a namespace has no
+    /// such consumer, returns its groups that reference `plugin` instead.
     pub(crate) fn consumers_referencing(
         &self,
         plugin: &ObjectKey,
@@ -208,8 +210,8 @@ impl Consumers {
     }
 }
 
-/// Returns the objects of `kind` that this controller manages, oldest first. Of two with the same name or credential, the first
-/// wins.
+/// Returns the objects of `kind` that this controller manages, oldest first. If two objects have the same name or credential,
+/// the older one wins.
 fn parse_oldest_first<'o, S: DeserializeOwned>(
     objects: &'o Objects,
     kind: Kind,
@@ -271,7 +273,7 @@ fn consumer_item(
         }
     }
     if let Some(first) = blockers.first() {
-        // Clients need no credentials to become the anonymous consumer.
+        // Clients become the anonymous consumer without credentials, so that consumer must be rejected entirely.
         let names = [username, custom_id, uid];
         if names.iter().any(|name| plugins.is_anonymous_consumer(name)) {
             consumers.rejected.insert(key, Problem::new("Invalid", first));

@@ -88,7 +88,7 @@ impl KongConfig {
         let invalid =
             results.filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
         let is_valid = |key: &ObjectKey| self.object_problems.get(key).is_some_and(Option::is_none);
-        // An unsupported plugin closes its routes, with a response that has the plugin as its origin.
+        // An unsupported plugin makes its routes return an error response. The origin of that response identifies the plugin.
         let routes = elements_at(&converted.document, "routes");
         let closed_by = |route: &Item| origin_key(route.get("respond")?.origin());
         let closing: BTreeSet<_> = routes.iter().filter_map(closed_by).collect();
@@ -222,7 +222,8 @@ fn parse_plugin_set(name: &str) -> Option<usize> {
     name.strip_prefix('r')?.parse().ok()
 }
 
-/// Returns the rule's name, which keys its counters. It depends only on the plugin and its consumer or group.
+/// Returns the name of a rate limit rule. Counters are keyed by this name, so it depends only on the plugin and its consumer or
+/// group.
 fn rule_name((_, name): &ObjectKey, level: PluginLevel, selector: Option<&str>) -> String {
     let mut text = match &*name.namespace {
         "" => name.name.clone(),

@@ -97,8 +97,9 @@ impl KongFileBuilder<'_> {
         (plugin_instances, levels)
     }
 
-    /// Returns the plugin instances that apply to a consumer or group on all routes, because no route references them. A route
-    /// of another namespace cannot switch off a plugin that limits or restricts the consumer.
+    /// Returns the plugin instances that apply to a consumer or group on all routes. These are the plugins that no route
+    /// references. If a plugin limits or restricts the consumer, a reference from a route in another namespace cannot switch it
+    /// off.
     fn consumer_plugins(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
         let attached: BTreeSet<_> = self.plugin_namespaces.iter().map(|(key, _)| key).collect();
         let (shared, own): (Vec<_>, Vec<_>) =
@@ -115,7 +116,8 @@ impl KongFileBuilder<'_> {
                     .contains(&(key.clone(), namespace.to_owned()))
             };
             for caller in self.consumers.consumers_referencing(key, is_unpaired, invalid) {
-                // A conflict would invalidate the plugin for the routes too.
+                // Skip a second plugin of the same type for this caller if routes use it. The conflict would invalidate it for
+                // those routes too.
                 if taken.insert((self.plugins.kind(key), caller.clone())) || !attached.contains(key) {
                     let mut item = self.plugins.to_item(key, invalid);
                     caller.iter().for_each(|(key, name)| item.set(*key, name));
@@ -126,7 +128,7 @@ impl KongFileBuilder<'_> {
         plugin_instances
     }
 
-    /// Finds the object whose removal resolves the errors that have no origin.
+    /// Finds the object that causes errors without a known origin, by checking which object's removal resolves them.
     pub(super) fn find_invalid_object(
         &self,
         levels: &PluginLevels,

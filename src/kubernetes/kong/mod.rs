@@ -1,8 +1,9 @@
 //! Translates Kong's plugins and consumers.
 //!
 //! Routes with the same plugins share a *plugin set*, whose index is called their *class*. The objects are converted to a Kong
-//! file with one route per plugin set, and read by the Kong file converter. An error is attributed to its object by its origin.
-//! That object is omitted, or closes its routes if it may restrict access, and the conversion is repeated.
+//! declarative configuration (a "Kong file") with one route per plugin set. The Kong file converter then reads that file. The
+//! origin of each error identifies the invalid object. That object is omitted, and the conversion is repeated. If the object
+//! may restrict access, its routes reject all requests instead.
 //!
 //! Limits use the cluster's sync mode and ignore `policy`, which is often `local` only because there was no Redis.
 //!
@@ -10,7 +11,7 @@
 //! - `service_annotations`: applies a Service's `path` and `host-header` to a rule.
 //! - `plugins`: `KongPlugin` and `KongClusterPlugin`.
 //! - `consumers`: `KongConsumer` and `KongConsumerGroup`.
-//! - `plugin_set_index`: the plugins of one route rule.
+//! - `plugin_set`: the plugins of one route rule.
 //! - `translate`: the entry point, which assigns each rule its plugin set.
 //! - `declarative_config`: builds the Kong file.
 //! - `conversion`: converts that file to route settings and limits.

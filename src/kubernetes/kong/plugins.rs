@@ -173,8 +173,8 @@ impl Plugins {
         AUTH_PLUGINS.contains(&self.kind(key))
     }
 
-    /// Whether a consumer's reference may restrict the plugin to that consumer on a route. Only rate limiting and transformer
-    /// plugins qualify, because any other type may restrict access.
+    /// Whether the plugin can be scoped to a consumer, so that it skips the other clients of a route. Only rate limiting and
+    /// transformer plugins can, because any other type may restrict access.
     pub(crate) fn is_consumer_scopable(&self, key: &ObjectKey) -> bool {
         self.is_rate_limit(key) || TRANSFORMER_PLUGINS.contains(&self.kind(key))
     }
@@ -191,8 +191,8 @@ impl Plugins {
         !(is_disabled || invalid.contains_key(key) && self.is_rate_limit(key))
     }
 
-    /// Removes the settings that `errors` name from a rate limiting plugin, or else all but its windows. Returns false if it is
-    /// another type of plugin, or if nothing could be removed.
+    /// Removes the settings that `errors` name from the rate limiting plugin `key`. If that removes nothing, removes all
+    /// settings except the limits themselves. Returns false if the plugin has another type, or if nothing could be removed.
     pub(crate) fn drop_invalid_settings(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
         let is_limit = self.is_rate_limit(key);
         let plugin = self.by_key.get_mut(key).filter(|_| is_limit);
@@ -222,8 +222,8 @@ impl Plugins {
         is_reduced
     }
 
-    /// Converts a plugin to an element of `plugins` in a Kong file. An invalid rate limiting plugin is disabled, and any other
-    /// invalid plugin closes its routes.
+    /// Converts a plugin to an element of `plugins` in Kong's declarative configuration. An invalid rate limiting plugin is
+    /// disabled. Any other invalid plugin makes its routes reject all requests.
     pub(crate) fn to_item(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> Item {
         let mut item = Item::section(&origin(key.0, &key.1));
         let Some(plugin) = self.by_key.get(key) else {
@@ -407,7 +407,8 @@ fn set_at_json_pointer(root: &mut Value, path: &str, value: Value) -> bool {
     true
 }
 
-/// The plugin name that replaces an invalid plugin. Like any unknown plugin, it closes its routes.
+/// The placeholder name that replaces an invalid plugin. Like any unknown plugin name, it makes the plugin's routes reject all
+/// requests.
 pub(super) const INVALID_PLUGIN: &str = "unreadable";
 
 #[cfg(test)]

@@ -169,7 +169,7 @@ fn narrow_matches(
 /// Restricts `matches` to the comma-separated `methods`.
 fn restrict_to_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     let methods = methods.to_ascii_uppercase();
-    // Weir forwards neither of these two.
+    // Weir never forwards TRACE or CONNECT requests.
     let methods = split_list(&methods).filter(|method| !matches!(*method, "TRACE" | "CONNECT"));
     let methods: BTreeSet<_> = methods.collect();
     let restricted = matches.iter().flat_map(|one| {
@@ -184,8 +184,8 @@ fn restrict_to_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     restricted.collect()
 }
 
-/// The maximum number of matches in a route. One more makes the rule invalid, so a longer method list is never silently
-/// truncated.
+/// The maximum number of methods, which equals the limit on matches per route. A longer list makes the rule invalid instead of
+/// being silently truncated.
 const METHODS_MAX: usize = 64;
 
 /// Restricts `matches` to requests whose header `name` has one of `values`.
@@ -267,7 +267,7 @@ fn plain_http_response_status(annotations: &Annotations<'_>, is_forced: bool) ->
     (!allows_plain).then_some(status.unwrap_or(if is_forced { 302 } else { UPGRADE_REQUIRED }))
 }
 
-/// Precedes each of `rules` with one that answers its plain HTTP requests with `status`.
+/// Inserts a rule before each of `rules` that answers the same requests with `status` if they use plain HTTP.
 fn require_https(rules: &mut Vec<Rule>, (status, suffix): (u16, &str), origin: &Origin) {
     rules.retain(|rule| !rule.is_for_plain_http());
     let mut action = Action::error(status);

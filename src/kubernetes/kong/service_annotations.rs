@@ -10,8 +10,8 @@ use crate::document::text_at;
 use crate::resources::unsupported;
 use crate::route_model::{Path, Rule};
 
-/// Applies `path` and `host-header` of the rule's Services. As in Kong, they must agree, and `host-header` applies only if the
-/// route does not preserve the client's Host header.
+/// Applies the `path` and `host-header` annotations of the rule's Services. As in Kong, all of the Services must have the same
+/// values. `host-header` applies only if the route does not preserve the client's Host header.
 pub(crate) fn apply_service_annotations(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     let backends = rule.action.backends.iter();
     let upstreams = backends.filter_map(|backend| backend.upstream.as_ref());
@@ -74,7 +74,7 @@ fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
             format!("{literal}/{}", replacement.trim_start_matches('/')),
         );
     } else if let (1, Some(Path::Prefix(prefix))) = (paths.len(), paths.first()) {
-        // The common case needs no regular expression, of which there is a limited number.
+        // Avoid a regular expression in the common case, because a configuration can have only a limited number of them.
         rewrite.set("prefix", format!("{base}{prefix}"));
     } else {
         rewrite.set("regex", "(/.*)");

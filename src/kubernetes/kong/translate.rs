@@ -11,7 +11,8 @@ use crate::options::Options;
 use crate::resources::{Name, Objects, ReferenceGrants};
 use crate::route_model::Route;
 
-/// The maximum number of plugin sets. Each is one route of a Kong file, which can have 5,000.
+/// The maximum number of plugin sets. Each set becomes one route in a Kong declarative configuration, which can have at most
+/// 5,000 routes.
 const PLUGIN_SETS_MAX: usize = 4_999;
 
 /// Translates Kong's objects, and assigns each rule of `routes` the index of its plugin set.

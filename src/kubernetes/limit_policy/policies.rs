@@ -23,7 +23,8 @@ const TARGET_KINDS: [Kind; 5] = [
     Kind::Service,
 ];
 
-/// The maximum length of a rule name, so that it fits into a configuration name after the policy's namespace and name.
+/// The maximum length of a rule name. The name in the configuration is prefixed with the policy's namespace and name, and must
+/// still fit.
 const RULE_NAME_BYTES_MAX: usize = 190;
 
 /// All `LimitPolicy` objects, indexed by target.

@@ -26,7 +26,8 @@ enum TargetLevel {
 struct RuleScope {
     /// The names of the proxy routes.
     route_names: Vec<String>,
-    /// The proxy's upstreams by Service, each with whether a route to it requires authentication.
+    /// The names of the proxy's upstreams for each Service. The flag is true if a route to that upstream requires
+    /// authentication.
     upstreams: BTreeMap<Name, BTreeMap<String, bool>>,
     /// Whether any of the routes requires authentication.
     requires_auth: bool,
@@ -114,8 +115,9 @@ impl LimitPolicies<'_> {
         (scopes, effects)
     }
 
-    /// Returns the policies that apply to the proxy route `one`, each with its target level and target indexes. Service
-    /// policies apply per upstream, and are included only because they replace default rules.
+    /// Returns the policies that apply to the proxy route `one`, each with its target level and target indexes. Policies that
+    /// target a Service are enforced per upstream rather than per route. They are included here only because they replace
+    /// default rules.
     fn policies_for(
         &self,
         one: &ProxyRoute<'_>,
@@ -208,8 +210,8 @@ impl PolicyEffects {
 }
 
 impl RuleScope {
-    /// Returns one copy of `rule` for all routes, which share its counters, and one for each Service. Counters are keyed by
-    /// rule name, so the names depend only on the policy and the target.
+    /// Returns copies of `rule` for this scope: one copy that all routes share, and one copy for each Service. Counters are
+    /// keyed by rule name, so the name of each copy depends only on the policy and the target.
     fn scoped_rules(&self, rule: &Item, has_one_target: bool) -> Vec<Item> {
         let origin = rule.origin();
         let mut rules = Vec::new();

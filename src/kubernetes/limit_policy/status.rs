@@ -24,7 +24,8 @@ fn policy_status(
 ) -> Option<StatusUpdate<Value>> {
     let current = policy.status.to_value();
 
-    // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
+    // If a cluster has several Weir releases, only the release that enforces the policy for a target reports that target's
+    // status.
     let is_enforced_by_another = |reference: &Value| {
         let mut ancestors = array_items(&current["ancestors"]);
         ancestors.any(|entry| {

@@ -14,7 +14,7 @@ const EVENTS_MAX: usize = 1_000;
 /// The `reason` of informational Events, which do not indicate a difference from the previous controller.
 pub(crate) const ADVISORY_REASON: &str = "Advisory";
 
-/// The condition types that indicate a problem when false, and those that do when true.
+/// The condition types that indicate a problem when their status is `False`.
 const POSITIVE_CONDITIONS: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
 const NEGATIVE_CONDITIONS: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
 

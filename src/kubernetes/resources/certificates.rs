@@ -17,7 +17,7 @@ use super::problem::Problem;
 use super::reference_grants::ReferenceGrants;
 use super::spec::core::SecretOrConfigMap;
 
-/// The maximum number of certificates in a chain, and the maximum PEM size, that the proxy accepts.
+/// The maximum number of certificates in a chain that the proxy accepts.
 const CHAIN_LENGTH_MAX: usize = 16;
 const PEM_BYTES_MAX: usize = 1 << 20;
 
@@ -57,7 +57,7 @@ impl CertificateLoader<'_> {
         if self.objects.is_assumed_valid(Kind::Secret, &name)
             && self.grants.permits((from, namespace), Kind::Secret, &name)
         {
-            // File names, which `weir check` does not open.
+            // These are placeholder file names. `weir check` does not open them.
             return Ok(Certificate {
                 chain_pem: "assumed.crt".to_owned(),
                 key: "assumed.key".to_owned(),
@@ -84,8 +84,8 @@ impl CertificateLoader<'_> {
         certificate.map_err(|reason| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {reason}")))
     }
 
-    /// Loads the CA certificates that an object in `namespace` refers to, as PEM. `reasons` are the condition reasons for a
-    /// missing or invalid `ConfigMap`, and for a reference to another kind.
+    /// Loads the CA certificates that an object in `namespace` refers to, as PEM. `reasons` holds two condition reasons: the
+    /// first for a missing or invalid `ConfigMap`, the second for a reference to another kind.
     pub(crate) fn ca_certificates(
         self,
         reference: &ObjectReference,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::names::is_alphanumeric_or;
 
-/// The maximum lengths of a hostname and of one of its labels (RFC 1035 §2.3.4).
+/// The maximum length of a hostname, in bytes (RFC 1035 §2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
@@ -23,8 +23,8 @@ pub(crate) enum Hostname {
 }
 
 impl Hostname {
-    /// Parses a Gateway API hostname. Returns `None` if it is invalid, including the overlong labels and all-numeric names that
-    /// the schema allows.
+    /// Parses a Gateway API hostname. Returns `None` if it is invalid. Overlong labels and all-numeric names count as invalid,
+    /// although the schema allows them.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let lower = text.to_ascii_lowercase();
         let name = lower.strip_prefix("*.").unwrap_or(&lower);

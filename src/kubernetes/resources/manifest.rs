@@ -1,4 +1,5 @@
-//! One object, stored as JSON text. A JSON tree takes ten times the memory, because each of its maps has room for eleven keys.
+//! Stores a Kubernetes object as JSON text. A parsed JSON tree would take ten times the memory, because each of its maps
+//! allocates room for eleven keys.
 
 use std::fmt;
 use std::sync::Arc;

@@ -17,14 +17,15 @@ pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 pub(crate) struct Rule {
     /// The identifier of the rule within its route: its name, or else its index.
     pub(crate) label: String,
-    /// The label under which `by: route` counts this rule's requests, if it is a variant of another rule.
+    /// The label under which `by: route` counts this rule's requests. Set only if this rule is a variant of another rule.
     pub(crate) rate_limit_counter_label: Option<String>,
     /// The request matches; empty if the rule is omitted from the route table.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
     /// The index of the rule's set of Kong plugins in [`crate::kong::KongConfig`].
     pub(crate) plugin_set_index: usize,
-    /// The reason why the rule is invalid. Its requests then get an error response, or go to other rules if it is omitted.
+    /// The reason why the rule is invalid. An invalid rule answers its requests with an error. If the rule is omitted from the
+    /// route table, other rules get those requests.
     pub(crate) problem: Option<Problem>,
 }
 

@@ -1,4 +1,5 @@
-//! Builds the route table: splits each rule into its variants by listener, and admits them oldest first.
+//! Builds the route table. Splits each rule into variants by listener, and adds the variants oldest first while capacity
+//! remains.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ const LISTENERS_MAX: usize = 1_000;
 /// The maximum length of a listener name.
 const LISTENER_NAME_BYTES_MAX: usize = 253;
 
-/// A variant of a rule. Listeners with equal variants share one proxy route.
+/// The form that a route rule takes on one listener. Listeners with equal variants share one proxy route.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct RuleVariant {
     priority: u16,

@@ -20,7 +20,8 @@ pub(super) struct RouteTableCapacity {
 }
 
 impl Default for RouteTableCapacity {
-    /// Returns the full capacity, less one route and one match for the placeholder route.
+    /// Returns the initial capacity: the size limits, minus one route and one match that are reserved for the placeholder
+    /// route.
     fn default() -> Self {
         Self {
             remaining_by_resource: [

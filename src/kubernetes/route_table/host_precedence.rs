@@ -86,7 +86,8 @@ impl HostClaims {
         }
     }
 
-    /// Claims the matches of `rule` that no earlier rule has, and returns the hosts grouped by priority and match indexes.
+    /// Reserves for `rule` each of its matches that no earlier rule has claimed. Returns the hosts, grouped by priority and by
+    /// the indexes of the reserved matches.
     pub(super) fn claim_matches(
         &mut self,
         route: usize,
@@ -140,9 +141,10 @@ impl HostClaims {
     }
 }
 
-/// Maps each host precedence to a match priority. The map is empty if the proxy's own host order suffices. Priorities are
-/// needed if the routes of one host have different ranks, or if a listener narrows different route hostnames to the same host,
-/// because the longer hostname still takes precedence.
+/// Maps each host precedence to a match priority. The map is empty if the proxy's own host order suffices.
+///
+/// Priorities are needed in two cases. First, the routes of one host may have different ranks. Second, a listener may narrow
+/// different route hostnames to the same host. The route with the longer original hostname must then still take precedence.
 fn priorities_by_precedence(
     levels: &BTreeMap<usize, BTreeMap<Hostname, HostPrecedence>>,
     closed: &BTreeMap<Hostname, HostPrecedence>,

@@ -66,8 +66,9 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Makes a host's unprotected Ingress paths return 503 if a path of a `restricted` Ingress on that host was omitted. They
-    /// would otherwise receive that path's requests. Returns the reasons, by route index and rule index.
+    /// Protects Ingress paths that were omitted from the table. If a path of a `restricted` Ingress was omitted, the
+    /// unprotected paths of the same host would receive its requests, so they return 503 instead. Returns the reasons, by route
+    /// index and rule index.
     pub(crate) fn fail_exposed_paths_closed(
         &mut self,
         routes: &[Route<'_>],
@@ -115,8 +116,8 @@ impl RouteTable<'_> {
         names
     }
 
-    /// Returns the stable names under which rate limits count the routes and upstreams, even if other objects cause them to be
-    /// split.
+    /// Returns the names under which rate limits count routes and upstreams. A name stays the same even if other objects cause
+    /// its route or upstream to be split.
     pub(crate) fn rate_limit_counter_names(&self) -> CounterNames {
         let mut names = CounterNames::default();
         for route in &self.routes {

@@ -134,7 +134,7 @@ impl RandomObjectGenerator {
         if self.chance(0.2) {
             rule["name"] = self.one_of(&["a", "0", "1", "a.b"]).into();
         }
-        // Somewhere, something is another than it should be.
+        // Occasionally give a field a value of the wrong type.
         if self.chance(0.05) {
             let key = self.one_of(&["matches", "filters", "backendRefs", "timeouts", "name"]);
             rule[key] = json!(7);
@@ -364,7 +364,7 @@ impl RandomObjectGenerator {
     fn random_objects(&mut self) -> Objects {
         let mut objects = Objects::default();
         let mut put = |kind: Kind, namespace: &str, name: &str, mut object: Value| {
-            // Every object has some.
+            // Every real object has a generation and a creation time.
             object["metadata"]["generation"] = 1.into();
             if object["metadata"]["creationTimestamp"].is_null() {
                 object["metadata"]["creationTimestamp"] = "2025-06-01T00:00:00Z".into();

@@ -16,7 +16,7 @@ fn pod_addresses(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
 
 #[test]
 fn headless_services_and_manual_slices_have_endpoints() {
-    // HTTPRouteServiceTypes
+    // Modeled on the conformance test HTTPRouteServiceTypes.
     let cluster = Cluster::new(
         "
 - {kind: Service, name: manual, spec: {ports: [{name: first, port: 8080, targetPort: 3000}]}}

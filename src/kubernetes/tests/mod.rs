@@ -103,8 +103,8 @@ impl Cluster {
         }
     }
 
-    /// Returns the objects that a node loads. Every test thereby checks that [`crate::references`] returns all that the
-    /// translation reads.
+    /// Returns only the objects that a real node would load. Every test therefore also checks that [`crate::references`] lists
+    /// every object that the translation needs.
     fn loaded_objects(&self) -> Objects {
         let referenced = crate::references(&self.objects, &self.options);
         let mut loaded = self.objects.clone();
@@ -472,7 +472,7 @@ fn assert_valid_config(cluster: &Cluster, context: &str) {
 /// Asserts that docs/from-ingress-nginx.md contains `table`, which is generated from the file `source`. Updates the document if
 /// `WEIR_WRITE_REFERENCE` is set.
 pub(crate) fn assert_docs_table(source: &str, table: &str) {
-    /// Several tests rewrite the page.
+    /// Serializes access to the documentation page, because several tests rewrite it.
     static DOCS_PAGE_LOCK: std::sync::Mutex<()> = std::sync::Mutex::new(());
     let _guard = DOCS_PAGE_LOCK.lock();
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/from-ingress-nginx.md");

@@ -1,4 +1,4 @@
-//! No default timeout undercuts one that a resource specifies.
+//! Tests that a default timeout never expires before a timeout that a resource specifies.
 
 use std::time::Duration;
 

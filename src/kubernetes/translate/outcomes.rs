@@ -1,4 +1,4 @@
-//! Determines for `weir check` why the requests of a route are rejected, or why it gets none.
+//! Determines why a route rejects its requests or receives no requests. `weir check` reports the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,15 +24,15 @@ pub(crate) struct RouteOutcome {
     pub(crate) has_proxy_routes: bool,
     /// Whether any of the object's proxy routes responds with a server error.
     pub(crate) responds_with_server_error: bool,
-    /// The causes of those server errors that no Event of the object reports.
+    /// The causes of the object's server errors, excluding causes that an Event already reports.
     pub(crate) error_causes: BTreeSet<String>,
     /// Whether the object has a valid rule that a listener accepts.
     pub(crate) is_accepted: bool,
 }
 
 impl RouteOutcomes {
-    /// Determines the outcomes. `rejected` has the errors of the rules that were replaced in `config`, by route index and rule
-    /// index.
+    /// Determines the outcome of each object's routes. `rejected` holds the error of each route rule that was replaced in
+    /// `config`, keyed by route index and rule index.
     pub(crate) fn new(
         (routes, attachments): (&[Route<'_>], &[Vec<Attachment>]),
         table: &RouteTable<'_>,
@@ -75,7 +75,7 @@ impl RouteOutcomes {
             } else if let Some(problem) = &route.unresolved_ref {
                 Some(problem.message.clone())
             } else {
-                // A closed Ingress has an Event with the annotation.
+                // An Ingress that fails closed already has an Event that names the annotation.
                 (route.kind != Kind::Ingress)
                     .then(|| format!("rule `{}` has no backend with a weight above 0", rule.label))
             };

@@ -41,7 +41,7 @@ pub struct Translation {
     pub events: Vec<Event>,
     /// One line for each input that could not be processed.
     pub notes: Vec<String>,
-    /// The settings from the ConfigMap of ingress-nginx, which still apply if it is deleted.
+    /// A backup of the settings in the ConfigMap of ingress-nginx. The settings still apply if that ConfigMap is deleted.
     pub nginx_settings_backup: Option<String>,
 }
 
@@ -85,7 +85,7 @@ fn run_pipeline(
     let shared = Name::new(&*options.namespace, INGRESS_GATEWAY);
     let classes = gateways::managed_gateway_classes(objects, options, &mut notes);
     let mut gateways = gateways::read_gateways(keychain, &classes, &mut notes);
-    // DNS points to the address of their Service, which therefore outlives the last Ingress.
+    // The Service for Ingresses is kept after the last Ingress is deleted, because DNS points to its address.
     let service = objects.get(Kind::Service, &services::ingress_service_name(options));
     if !ingresses.is_empty() || service.is_some() {
         let certificates =
@@ -113,7 +113,7 @@ fn run_pipeline(
         tenancy::enforce_host_ownership(&mut routes, (&gateways, &attachments), options);
         attachments = attachment::attach_routes(&routes, &gateways, objects);
     }
-    // Also for a route that no listener accepts: an annotation may be the reason.
+    // Warn even if no listener accepts the route, because an annotation may be the cause.
     let own = routes.iter().zip(&attachments);
     for (route, _) in own.filter(|(_, parents)| !parents.is_empty()) {
         diagnostics.warnings.extend(route.annotation_warnings());
@@ -210,7 +210,7 @@ fn run_pipeline(
     let kong_problems = &kong_config.object_problems;
     let kong_statuses = kong::build_status_updates(kong_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
-    // After the statuses: a missing target does not affect the conditions of the other targets.
+    // This runs after the statuses are built, so that a missing target does not affect the conditions of the other targets.
     limits.report_invalid_targets(objects, &mut diagnostics.unenforced);
     collector.add_advisories(ingresses.advisory_messages().chain(advice));
     let nginx_settings = ingress::settings_backup_json(objects, options);
@@ -244,7 +244,8 @@ fn report_rule_problem(origin: &Origin, problem: String, diagnostics: &mut Diagn
     diagnostics.unenforced.add(key, problem);
 }
 
-/// Reports `rejections` to their objects. Those of routes are returned instead, by the indexes of the route and its rule.
+/// Reports each of `rejections` to the object that it came from. Rejections of routes are not reported but returned, keyed by
+/// route index and rule index.
 fn report_rejections(
     rejections: Vec<RejectedConfigEntry>,
     routes: &[ProxyRoute<'_>],
@@ -266,7 +267,8 @@ fn report_rejections(
     routes.iter().filter_map(rejection).collect()
 }
 
-/// Reports the invalid paths of the `restricted` Ingresses, whose address lists are not enforced as written.
+/// Reports each invalid path of an Ingress in `restricted` as not enforced. These Ingresses have IP address lists, which an
+/// invalid path does not enforce as written.
 fn report_restricted_paths(
     routes: &[Route<'_>],
     restricted: &BTreeSet<&Name>,

@@ -12,7 +12,8 @@ use crate::document::section_of;
 /// The maximum number of repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
 const REPAIR_PASSES_MAX: usize = 12;
 
-/// The number of elements that are validated together. A batch of this size stays below every limit that routes share.
+/// The number of routes or rules that are validated together. A batch of this size cannot exceed any configuration-wide maximum
+/// on routes.
 pub(crate) const BATCH_SIZE: usize = 256;
 
 /// The name of the placeholder upstream that all routes use in a dry run.
@@ -35,8 +36,8 @@ pub(crate) struct CheckedRule {
     pub(crate) fails_routes_closed: bool,
 }
 
-/// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`STUB_ROUTES`], and `common` has the other sections
-/// of the configuration.
+/// Reduces the rate limit rules in each of `groups` to their valid parts. The rules are validated against the placeholder
+/// routes [`STUB_ROUTES`]. `common` holds the other sections of the configuration.
 pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRule>> {
     let problems = find_problems(&groups, &|groups| config_from_rules(groups, common));
     let checked = groups.into_iter().zip(problems).map(|(rules, problem)| {
@@ -85,7 +86,8 @@ fn repair_rules(rules: &mut [CheckedRule], common: &Item) {
     }
 }
 
-/// Reduces `rules` to their valid parts, each by itself, and passes the problems to `report`. They must have no `deny` list.
+/// Validates each of `rules` separately, and reduces it to its valid parts. Passes each problem to `report`. The rules must not
+/// have a `deny` list.
 pub(crate) fn salvage_rules(
     rules: Vec<Item>,
     common: &Item,

@@ -1,4 +1,4 @@
-//! Recognizes address lists and rate limit rules that reject no request. Those must not affect routing.
+//! Recognizes address lists and rate limit rules that can never reject a request. Such settings must not affect routing.
 
 use ipnet::IpNet;
 use weir_config::document::Item;

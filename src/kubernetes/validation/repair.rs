@@ -47,8 +47,8 @@ pub(crate) struct ValidationResult {
     pub(crate) repaired_document: Option<Item>,
 }
 
-/// Validates and repairs the document that `assemble` returns. `assemble` is called again if repairs are needed, which avoids a
-/// copy otherwise.
+/// Validates and repairs the document that `assemble` returns. If repairs are needed, `assemble` is called a second time, so
+/// that a valid document never has to be copied.
 pub(crate) fn validate_and_repair(
     assemble: &dyn Fn() -> Item,
     reserved: &ReservedConfigNames,
@@ -191,7 +191,8 @@ impl DraftConfig {
                     [first, PathStep::Index(index), path @ ..] if first.is_key(list) => {
                         (*index..length.min(index + 1), path)
                     }
-                    // An error of the list itself is an exceeded maximum, and the newest elements come last.
+                    // An error on the whole list means that it exceeds a maximum. Remove the last elements, which are the
+                    // newest.
                     [first, path @ ..] if first.is_key(list) => (indexes_over_capacity(list, length), path),
                     _ => continue,
                 };
@@ -266,7 +267,7 @@ impl DraftConfig {
     }
 }
 
-/// Returns the indexes of the elements to remove from a `list` that exceeds a maximum.
+/// Returns the indexes of the elements to remove when `list` exceeds a maximum.
 fn indexes_over_capacity(list: &str, length: usize) -> Range<usize> {
     let maximum = match list {
         "consumers" => maxima::CONSUMERS_MAX,
@@ -280,8 +281,8 @@ fn indexes_over_capacity(list: &str, length: usize) -> Range<usize> {
     length - length.div_ceil(64)..length
 }
 
-/// Removes the invalid certificates from a listener. Returns `None` if none remain or for any other error, because dropping
-/// another TLS setting would make the listener less secure.
+/// Returns `listener` without its invalid certificates. Returns `None` if no certificate remains, or if the listener has any
+/// other error: dropping another TLS setting would make the listener less secure.
 fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let certificates = paths.iter().map(|path| match path {
         [tls, list, PathStep::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => {
@@ -294,7 +295,7 @@ fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     Some(rest)
 }
 
-/// Closes a route, or removes it if it is invalid even when closed.
+/// Replaces an invalid route with one that rejects all requests. Returns `None` if that replacement would be invalid too.
 fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let mut repaired = closed_route(route);
     let is_in_auth = |path: &&[PathStep]| path.first().is_some_and(|step| step.is_key("auth"));
@@ -304,7 +305,7 @@ fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     (repaired.to_yaml() != route.to_yaml()).then_some(repaired)
 }
 
-/// Returns `element` with only the `known` names under `key`; `None` if it had names and none remain.
+/// Returns `element` with the list under `key` reduced to the names in `known`. Returns `None` if this removes the last name.
 fn retain_known_names(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
     let mut result = element.clone();
     if texts_at(element, key).any(|one| !known.contains(one)) {

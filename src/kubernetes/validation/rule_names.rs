@@ -9,11 +9,13 @@ use crate::options::Options;
 use crate::report::UnenforcedMessages;
 use crate::resources::{Objects, origin_key, with_hash};
 
-/// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set.
+/// Makes the names of `rules` unique, and removes `one_of` from a rule that is the only member of its set.
 ///
-/// Counters are keyed by rule name, so on a conflict the configuration file keeps the name, or else the older object. The other
-/// rule gets a suffix. A rule that conflicts with its runtime override gets one too. The result is sorted oldest first, so that
-/// an excess of rules affects only the newest.
+/// Counters are keyed by rule name. If two names conflict, the rule from the configuration file keeps its name; between two
+/// objects, the older one does. The other rule gets a suffix. A rule also gets a suffix if it conflicts with its runtime
+/// override.
+///
+/// The result is sorted oldest first, so that only the newest rules are affected if there are too many.
 pub(crate) fn make_unique(
     mut rules: Vec<Item>,
     objects: &Objects,

@@ -10,8 +10,8 @@ use weir_rules::Selector;
 use super::enforcement::is_shadow_rule;
 use crate::document::{elements_at, text_at};
 
-/// A limit that is never reached. It replaces the windows of a rule that has no valid one left but must still enforce its
-/// `deny` list.
+/// A limit that is never reached. If a rule has no valid window left but must still enforce its `deny` list, it gets this
+/// window.
 const UNLIMITED_WINDOW: &str = "1000000000/second";
 
 /// The valid remainder of a rule.
@@ -83,8 +83,8 @@ fn removal_weakens_deny_list(rule: &Item, path: &[PathStep]) -> bool {
     !is_redundant && !matches_nobody
 }
 
-/// Returns `item` without the values at `paths`. Returns `None` if the whole item must be removed: a path names the item itself
-/// or a key that it lacks, or nothing remains.
+/// Returns `item` without the values at `paths`. Returns `None` if the whole item must be removed, which happens when a path
+/// refers to the item itself, a path refers to a missing key, or no value remains.
 pub(crate) fn without_settings_at(item: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     if paths.is_empty() {
         return Some(item.clone());
@@ -117,8 +117,8 @@ pub(crate) fn without_settings_at(item: &Item, paths: &[&[PathStep]]) -> Option<
     (matched >= paths.len() && !rest.is_empty()).then_some(rest)
 }
 
-/// Returns the errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule,
-/// so errors about a whole rule are returned only if no other error remains.
+/// Returns the errors to repair first, with their paths. Errors about a whole rule are returned only if no other error remains.
+/// They can be side effects: an invalid setting can make one rule appear to hide another.
 pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[PathStep], &ConfigError)> {
     let all = errors.with_paths().map(|(path, error)| (path.steps(), error));
     let (of_rules, of_parts): (Vec<_>, Vec<_>) =

@@ -64,7 +64,7 @@ pub struct DecisionTotals {
     pub denied: u64,
     /// Requests that were denied only for lack of local tokens.
     pub denied_no_tokens: u64,
-    /// Requests that were denied in bounded mode because this node has no share of the window's limit.
+    /// The number of requests that were denied in bounded mode because this node was assigned no part of the window's limit.
     pub denied_without_share: u64,
     /// Requests that were admitted under a concurrency limit without taking a slot.
     pub admitted_without_slot: u64,
@@ -164,7 +164,7 @@ impl DecisionCounts {
         decision.windows.retain(|state| !state.is_concurrency());
     }
 
-    /// Adds the counts of each rule to `stats`, except for the hidden rules that implement request-supplied limits.
+    /// Adds the counts of each rule to `stats`. Skips the internal rules that implement limits supplied in a request.
     pub(crate) fn add_rule_stats(&self, stats: &mut BTreeMap<String, RuleStats>) {
         let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
         let (admitted, denials) = (self.admitted_by_rule(), self.denials());
@@ -215,7 +215,7 @@ mod tests {
         ));
         let counts = Arc::new(DecisionCounts::new(2));
         for day in 1..=365 {
-            // Each rule lasts one day, except for the last in the list.
+            // Replace all rules each day, except for the rule `lasting`.
             let names = (0..40)
                 .map(|number| format!("{day}-{number}"))
                 .chain(["lasting".to_owned()]);

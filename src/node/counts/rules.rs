@@ -58,10 +58,10 @@ impl RuleCounters {
         }
     }
 
-    /// Counts a request that `worker` denied by `decision`, and attributes the denial to `key`.
+    /// Counts a request that `decision` denied, in the shard of `worker`, and attributes the denial to `key`.
     ///
-    /// Returns whether this is the first known denial of the key. The caller then records its name, because the client may have
-    /// used up its limit on other nodes.
+    /// Returns whether this is the first known denial of the key. If so, the caller records the client's name. This node may
+    /// not know the name yet, because the client may have used up its limit on other nodes.
     pub fn record_denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
             outcomes.denied.fetch_add(1, Relaxed);
@@ -78,7 +78,8 @@ impl RuleCounters {
         let now = wall_clock();
         if let Some(rule) = self.rules.get(state.rule) {
             self.counts.denials.record(&rule.name, decision.reason, now);
-            // The denial that causes a ban creates its row. Later ones have the ban as their reason.
+            // Log each ban once. Only the denial that causes the ban creates the ban's row; later denials have the ban as
+            // their reason.
             if decision.created
                 && matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight)
                 && let Some(key) = key
@@ -90,7 +91,8 @@ impl RuleCounters {
         key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
     }
 
-    /// Like [`RuleCounters::record_denied`], for a request with at most one of `charges` for each rule.
+    /// Like [`RuleCounters::record_denied`], but takes the key from the charge of the denying rule. `charges` must hold at most
+    /// one charge per rule.
     pub fn record_denied_charges(&self, decision: &Decision, charges: &[Charge], worker: usize) -> bool {
         let charge = denying_window(decision)
             .and_then(|state| charges.iter().find(|charge| charge.rule == state.rule));

@@ -41,8 +41,8 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
         Arc::clone(entry.or_insert_with(|| Arc::new(Sharded::new(self.worker_count))))
     }
 
-    /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`ShardedMap::get_or_create`]
-    /// for a new configuration.
+    /// Removes the names for which `is_current` is false, and returns their counters. The empty name is always kept. After a
+    /// reload, call this before [`ShardedMap::get_or_create`].
     pub fn retain(&self, is_current: impl Fn(&K) -> bool) -> Vec<Arc<Sharded<T>>> {
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         let removed = by_name.extract_if(.., |name, _| *name != K::default() && !is_current(name));

@@ -1,7 +1,8 @@
-//! The rules that an entry point uses without holding concurrency slots. Pure.
+//! Tracks the rules whose concurrency limits an entry point cannot enforce. Pure.
 //!
-//! The rate limit service and `check` of embedded nodes do not see the end of a request, so they cannot hold a slot for it. Failing such
-//! requests would turn `weir limits set` into an outage for nginx, and make Envoy skip the other limits of the rule.
+//! The rate limit service and `check` of embedded nodes do not see the end of a request, so they cannot hold a concurrency slot
+//! for it. Such requests do not fail. If they did, adding a concurrency limit with `weir limits set` would cause an outage for
+//! nginx, and Envoy would skip the other limits of the rule.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

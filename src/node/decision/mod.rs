@@ -136,11 +136,11 @@ impl Decider {
         self.limiter.try_take_bucket_tokens(charge, now)
     }
 
-    /// Decides a `pending` request if it needs no wait after all, as under a concurrency limit with a free slot. This saves the
-    /// allocation and the timer of [`Decider::finish`].
+    /// Tries to decide a `pending` request immediately, which succeeds for example if a concurrency limit has a free slot.
+    /// Success avoids the allocation and the timer of [`Decider::finish`].
     ///
     /// # Errors
-    /// The request has to wait, within [`WaitBudget::UNLIMITED`].
+    /// Returns the pending decision if the request has to wait. The wait uses [`WaitBudget::UNLIMITED`].
     #[inline]
     #[expect(clippy::result_large_err, reason = "no larger than the decision")]
     pub fn try_decide_pending(
@@ -192,8 +192,8 @@ impl Decider {
         }
     }
 
-    /// Runs [`Decider::try_decide`] and [`Decider::finish`] for a caller that does not see the end of the request. Its concurrency
-    /// limits are removed from an admitted decision, and reported as not enforced.
+    /// Runs [`Decider::try_decide`] and [`Decider::finish`] for a caller that does not see the end of the request. If the
+    /// request is admitted, its concurrency limits are removed from the decision and reported as not enforced.
     pub async fn decide_without_slots(
         &self,
         charges: &[Charge],
@@ -224,7 +224,8 @@ impl Decider {
         }
     }
 
-    /// Wakes replication if `action` requires it. Returns an announcement if the response has to wait until the count is sent.
+    /// Wakes replication if `action` requires it. Returns the pending flush if the response has to wait until the count is
+    /// sent.
     #[inline]
     #[must_use]
     pub fn start_gossip_flush(&self, action: SyncAction) -> Option<PendingGossipFlush> {

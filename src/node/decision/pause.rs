@@ -10,7 +10,8 @@ use super::announce::GossipWaker;
 /// The longest wait for the peers' counts after a pause. Replication itself gives up sooner.
 const RESYNC_WAIT_MAX: Duration = Duration::from_secs(4);
 
-/// Waits until the counts that peers added during a pause are known, if the decision of `charges` depends on them.
+/// Waits for the counts that peers added while this process was paused. Waits only if the decision on `charges` depends on
+/// those counts.
 ///
 /// Call it before the decision whenever [`Limiter::is_in_touch`] returns false.
 #[cold]

@@ -6,7 +6,8 @@ use weir_core::lease::Permit;
 
 use super::announce::GossipWaker;
 
-/// The concurrency slots of a request. Dropping them releases them, and notifies the nodes that wait for one.
+/// The concurrency slots of a request. Dropping this value releases the slots, and notifies the nodes that are waiting for a
+/// slot.
 #[derive(Default)]
 pub struct Slots(Option<Box<(Permit, GossipWaker)>>);
 

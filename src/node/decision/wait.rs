@@ -128,7 +128,7 @@ impl AdmissionDriver<'_> {
     ) -> Poll<AdmissionEnd> {
         let progress = admission.poll(self.limiter, charges, now, context);
         if admission.take_wake() {
-            // The limiter's wait queue delivers the result.
+            // The flush is not awaited, because the result arrives through the limiter's wait queue.
             drop((self.on_due)());
         }
         progress
@@ -165,7 +165,7 @@ struct WaitRecorder<'l, L: WaitMetricsRecorder + ?Sized> {
 
 impl<L: WaitMetricsRecorder + ?Sized> WaitRecorder<'_, L> {
     fn note_wait_state(&mut self, admission: &Admission) {
-        // Time in a queue is not a network delay.
+        // A request that has queued is not counted as a lease wait, because time in a queue is not a network delay.
         self.is_lease_wait = admission.has_waited_for_lease() && !admission.has_queued();
         if admission.has_queued() {
             self.queue_wait_outcome.get_or_insert(WaitOutcome::ClientGone);
@@ -216,7 +216,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {
-        // Windows that no test outlasts.
+        // Use one-year windows, so that no window ends during a test.
         let rules = ["a", "b"].map(|name| Rule::new(name, ["5/year".parse().unwrap()]));
         let limiter = Limiter::new(
             rules.into(),
@@ -242,7 +242,7 @@ mod tests {
         let log = WaitCounts::default();
         let wait = rights.wait(&log, &charges, denied);
         let grant = async {
-            // The request has its place, and others take all that are left.
+            // The request is already in the wait queue. Fill the rest of the queue with other waiters.
             let room = limiter.waiting();
             let others = (1_000..).map(|slot| TokenShortfall {
                 row: RowRef { slot, epoch: 1 },

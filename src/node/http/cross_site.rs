@@ -77,9 +77,10 @@ pub fn has_loopback_host(headers: &HeaderMap) -> bool {
     host_kind(headers) == HostKind::IpOrLocalhost
 }
 
-/// Returns whether the request came through a proxy that forwards a browser's headers. A page cannot make a browser send proxy
-/// headers without a preflight, or use HTTP/1.0 as nginx does. A browser also includes the port in `Host`, whereas nginx sends
-/// the name of its `upstream`.
+/// Returns whether the request came through a proxy that forwards a browser's headers.
+///
+/// A web page cannot forge the signs of a proxy. A browser sends proxy headers only after a preflight, and never uses HTTP/1.0
+/// as nginx does. A browser also includes the port in `Host`, whereas nginx sends the name of its `upstream`.
 fn is_proxied(version: Version, headers: &HeaderMap) -> bool {
     let proxy_headers = [
         VIA.as_str(),
@@ -101,8 +102,8 @@ fn is_browser(headers: &HeaderMap) -> bool {
     keeps_alive && agent.is_some_and(|agent| agent.starts_with(b"Mozilla/"))
 }
 
-/// Returns whether a web page may have triggered the request, on a port that receives subrequests from proxies and may be
-/// addressed by name. `on_loopback` means that only this machine can reach the port.
+/// Returns whether a web page may have triggered the request. Use this for ports that receive subrequests from proxies and that
+/// clients may address by name. `on_loopback` means that only this machine can reach the port.
 #[must_use]
 pub fn may_be_from_web_page(version: Version, headers: &HeaderMap, on_loopback: bool) -> bool {
     // Browsers use HTTP/2 only over TLS.
@@ -139,9 +140,9 @@ mod tests {
             ("host: 127.0.0.1:8081\nsec-fetch-site: cross-site\n", true),
             ("host: localhost:8081\nsec-fetch-site: same-site\n", true),
             ("host: 127.0.0.1:8081\norigin: null\n", true),
-            // Not over TLS nor to loopback: there it says nothing of where the page is from.
+            // A browser omits `Sec-Fetch-Site` over plain HTTP to an address other than loopback.
             ("host: 10.0.0.7:8081\n", false),
-            // A page whose name leads here may set other fields as well.
+            // After DNS rebinding, a page can also set custom headers.
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", true),
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", false),
         ] {
@@ -176,7 +177,7 @@ mod tests {
                 Version::HTTP_11,
                 "host: weir:8081\nuser-agent: Go-http-client/1.1\n".to_owned(),
             ),
-            // Node's fetch.
+            // The `fetch` function of Node.js.
             (
                 Version::HTTP_11,
                 "host: weir:8081\nconnection: keep-alive\nuser-agent: node\nsec-fetch-mode: cors\n"
@@ -186,7 +187,7 @@ mod tests {
                 Version::HTTP_11,
                 format!("{BROWSER_HEADERS}host: 127.0.0.1:8081\nsec-fetch-site: none\n"),
             ),
-            // nginx by an `upstream`, with its address alone, and as the manual has it.
+            // Subrequests from nginx: through an `upstream`, to a plain address, and with the configuration from the manual.
             (Version::HTTP_11, format!("{of_browser}host: weir\n")),
             (
                 Version::HTTP_10,

@@ -42,9 +42,11 @@ pub fn set_error<B>(response: &mut Response<B>, status: StatusCode, message: &st
     headers.insert(GRPC_MESSAGE, message);
 }
 
-/// Returns the gRPC code for `status`, following "HTTP to gRPC Status Code Mapping" with three exceptions. An exhausted limit
-/// is RESOURCE_EXHAUSTED, which clients do not retry immediately, unlike UNAVAILABLE. So is an oversized message, as in gRPC
-/// servers. A timeout is DEADLINE_EXCEEDED.
+/// Returns the gRPC code for `status`, following "HTTP to gRPC Status Code Mapping" with three exceptions:
+///
+/// - An exhausted limit is `RESOURCE_EXHAUSTED`, because clients would retry `UNAVAILABLE` immediately.
+/// - An oversized message is `RESOURCE_EXHAUSTED`, as in gRPC servers.
+/// - A timeout is `DEADLINE_EXCEEDED`.
 fn grpc_code(status: StatusCode) -> u16 {
     match status.as_u16() {
         400 => INTERNAL,

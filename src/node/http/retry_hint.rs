@@ -1,4 +1,5 @@
-//! Translates the `Retry-After` of a denial for clients that ignore it or follow it without a bound. Pure.
+//! Builds retry headers for client libraries that ignore the `Retry-After` of a denial, or that obey it however long it is.
+//! Pure.
 
 use http::{HeaderName, HeaderValue};
 
@@ -7,8 +8,8 @@ const GRPC_PUSHBACK: HeaderName = HeaderName::from_static("grpc-retry-pushback-m
 /// The header that tells the OpenAI and Anthropic SDKs whether to retry.
 const SHOULD_RETRY_HEADER: HeaderName = HeaderName::from_static("x-should-retry");
 
-/// The longest delay after which clients should retry. A library that sleeps longer appears to hang, so it should report the
-/// denial instead. Limits per minute stay below this.
+/// The longest delay for which clients are asked to wait and retry. A library that sleeps longer appears to hang, so it should
+/// report the denial instead. Per-minute limits never need a longer delay.
 const RETRY_SECONDS_MAX: u64 = 60;
 
 /// Returns the header for a client that must wait for `seconds`, if it needs one.

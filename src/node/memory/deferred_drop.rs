@@ -9,7 +9,8 @@ const ALLOCATOR_PURGE_WAIT: Duration = Duration::from_millis(250);
 
 /// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
 ///
-/// mimalloc has no timer: it purges when a thread releases a page or exits after the delay, which an idle node does not do.
+/// mimalloc has no purge timer. It purges only when a thread releases a page or exits after the purge delay. On an idle node,
+/// neither would happen without this thread.
 pub fn drop_in_background(value: impl Send + 'static) {
     // If the spawn fails, the value is dropped here together with the closure.
     let _ = std::thread::Builder::new()
@@ -26,7 +27,8 @@ pub fn drop_in_background(value: impl Send + 'static) {
 #[derive(Debug)]
 pub struct DeferredDropArc<T: Send + Sync + 'static> {
     value: Arc<T>,
-    /// Holds the last reference to the value: fields are dropped in declaration order, so each owner drops `value` before this.
+    /// Holds the last reference to the value. Fields are dropped in declaration order, so each owner drops `value` before
+    /// `guard`.
     guard: Arc<DropGuard<T>>,
 }
 

@@ -32,7 +32,8 @@ pub fn default_budget_bytes() -> u64 {
     memory_limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * DEFAULT_BUDGET_PERCENT)
 }
 
-/// The lowest of the machine's memory and the limits of the process's cgroup and its ancestors. `root` is `/`.
+/// Returns the process's memory limit in bytes: the minimum of the machine's memory and the limits of the process's cgroup and
+/// its ancestors. `root` is the file system root, normally `/`.
 fn memory_limit(root: &Path) -> Option<u64> {
     let cgroups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));

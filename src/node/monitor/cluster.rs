@@ -32,7 +32,7 @@ pub struct ClusterState {
     pub peers: Vec<NodeView>,
     /// The peers whose consumers or credentials differ from those of this node.
     pub credential_mismatch_peers: BTreeSet<Incarnation>,
-    /// Whether each node that has taken part in bounded mode still has a share of the limits.
+    /// For each node that has taken part in bounded mode, whether it still has a share of the limits.
     pub has_share_by_node: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
     pub is_node_isolated: bool,
@@ -84,7 +84,8 @@ impl ClusterState {
     /// Returns the problems in this view. Pure.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        // Peers ignore a superseded node, which explains everything else that it sees.
+        // Peers ignore a node that a newer process with the same ID has superseded. Any other problem would be a symptom of
+        // that.
         if self.is_node_superseded {
             return vec![Problem::DuplicateNodeId];
         }
@@ -194,8 +195,8 @@ fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<ExceededLimit>
     named.collect()
 }
 
-/// Compares the `digests` of `members` with that of this node. Nodes without a digest are skipped, and so are those with another
-/// identity key, because the digest is keyed with it.
+/// Returns the `members` whose credential digest in `digests` differs from this node's. Skips nodes without a digest. Also
+/// skips nodes with a different identity key, because the digest depends on that key.
 fn credential_mismatches(members: &[Member], digests: &BTreeMap<ReplicaId, String>) -> BTreeSet<Incarnation> {
     let this = members.iter().find(|member| member.is_self);
     let Some((this, local_digest)) = this.and_then(|this| Some((this, digests.get(&this.replica)?))) else {

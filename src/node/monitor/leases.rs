@@ -131,7 +131,7 @@ impl LeaseStats {
         };
         let mut events = self.recent_problems;
         if !by_reason.is_empty() {
-            // A degraded link explains timeouts and takeovers.
+            // Omit timeouts and takeovers, because they are symptoms of the degraded link to a peer.
             events.retain(|event| matches!(event, Problem::Stalled | Problem::Lagging));
         }
         let mut problems: Vec<_> = by_reason.into_iter().map(problem).chain(events).collect();

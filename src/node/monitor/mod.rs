@@ -155,7 +155,7 @@ impl Monitor {
 
     /// Logs and publishes problems until the gossip thread stops.
     pub(crate) async fn run(self: Arc<Self>) {
-        // Raised problems are logged by their own sets.
+        // Logs only the detected problems. A problem that is raised in another `Problems` set is logged by that set.
         let logged = Problems::default();
         let mut published = problem::encode::<Problem>(&[]);
         let mut ticks = tokio::time::interval(PROBLEM_REPORT_INTERVAL);
@@ -168,7 +168,7 @@ impl Monitor {
             let detected = self.detect_problems();
             logged.replace_all([self.relevant_cluster_problems(), detected.clone()].concat());
             let mut local = self.add_raised_problems(detected);
-            // The published list is bounded.
+            // Put the most urgent problems first, because the published list has a size limit.
             local.sort_by_cached_key(|problem| Reverse(problem.finding("").urgency));
             let text = problem::encode(&local);
             if text != published && self.cluster.set_troubles(text.clone()).await.is_err() {
@@ -213,8 +213,8 @@ impl Monitor {
         problems
     }
 
-    /// Returns the cluster problems that affect this node: none while it is joining, and only differing credentials if all its
-    /// rules are local.
+    /// Returns the cluster problems that affect this node. A node that is still joining has none. If all of the node's rules
+    /// are local, only credential mismatches are returned.
     fn relevant_cluster_problems(&self) -> Vec<Problem> {
         if !self.cluster.ready() {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! Detects a cluster that is split by different gossip keys or cluster IDs, in which no node is alone.
+//! Detects a cluster that different gossip keys or cluster IDs have split into groups of two or more nodes.
 
 use std::time::Duration;
 
@@ -26,8 +26,10 @@ impl SplitDetector {
             .sum()
     }
 
-    /// Records the `total` of rejected datagrams, and returns whether the cluster is split. Anyone can send a datagram, so this
-    /// also requires that discovery lists more `addresses` than this node and its `live_peers`.
+    /// Records the `total` of rejected datagrams, and returns whether the cluster is split.
+    ///
+    /// Rejected datagrams are not proof, because any host can send one. The number of discovered `addresses` must also exceed
+    /// `live_peers` plus this node.
     pub(super) fn is_split(
         &mut self,
         total: u64,
@@ -38,7 +40,7 @@ impl SplitDetector {
         if total > self.rejected_datagrams {
             (self.rejected_datagrams, self.suspect_until) = (total, Some(now.plus(DATAGRAM_DROP_RECENCY)));
         }
-        // A node without peers reports that it is alone.
+        // A node without peers reports isolation instead of a split.
         live_peers > 0 && addresses > live_peers + 1 && self.suspect_until.is_some_and(|until| now < until)
     }
 }

@@ -10,7 +10,7 @@ use crate::protocol::http1::Violation;
 /// The I/O counters and flags that a connection shares with its transport.
 #[derive(Default)]
 pub(crate) struct ConnectionIo {
-    /// The number of reads that returned data; `writes` is the same for writes.
+    /// The number of reads that returned data. `write_count` is the equivalent for writes.
     read_count: AtomicU32,
     write_count: AtomicU32,
     /// The number of bytes written, excluding replies to control frames; wraps.
@@ -19,7 +19,7 @@ pub(crate) struct ConnectionIo {
     is_write_blocked: AtomicBool,
     /// The written bytes that the client had not acknowledged when a write last blocked.
     unacked_bytes: AtomicU64,
-    /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
+    /// The violation that failed the request body, stored as its index in [`Violation::ALL`] plus one. Zero means no violation.
     body_violation: AtomicU8,
     /// Whether a request body is in progress and a read is waiting for more of it.
     awaits_body: AtomicBool,
@@ -81,8 +81,8 @@ impl ConnectionIo {
         self.written_bytes.load(Relaxed)
     }
 
-    /// Returns the bytes that the client has acknowledged, with an offset that is constant while `is_write_blocked` does not change;
-    /// wraps.
+    /// Returns a wrapping count of the bytes that the client has acknowledged. The count may be off by a constant, so compare
+    /// two values only if `is_write_blocked` did not change between them.
     pub(crate) fn acked_bytes(&self) -> u64 {
         self.written_bytes
             .load(Relaxed)
@@ -188,8 +188,8 @@ impl ConnectionIo {
         add_to_counter(&self.unanswered_streams, streams);
     }
 
-    /// Records that a stream got its response headers. This also discounts another unanswered stream, so a client may cancel
-    /// half of its requests at any rate.
+    /// Records that a stream got its response headers. Also removes one more stream from the count of unanswered streams, so
+    /// that a client can cancel up to half of its requests without reaching the limit.
     pub(crate) fn count_answered_stream(&self) {
         self.subtract_unanswered_streams(2);
     }

@@ -34,8 +34,9 @@ use io_state::ConnectionIo;
 use listener::WorkerListener;
 use timeouts::{ActivityTracker, TimeoutStatus, TimeoutTicks};
 
-/// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. They only rank
-/// connections and size one round of load shedding; the next memory sample shows the real effect.
+/// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. Load shedding uses
+/// these estimates only to choose which connections to close, and how many. The next memory sample shows how much was actually
+/// freed.
 const BLOCKED_BODY_ESTIMATED_BYTES: u64 = 128 << 10;
 const PARTIAL_HEAD_ESTIMATED_BYTES: u64 = 64 << 10;
 const IDLE_CONNECTION_ESTIMATED_BYTES: u64 = 16 << 10;
@@ -62,7 +63,7 @@ pub(super) struct Connection {
     listener: Rc<WorkerListener>,
     /// The remote end of the socket.
     socket_peer: ClientPeer,
-    /// The client, if a PROXY header or a handshake was needed to identify it.
+    /// The client's identity, if it came from a PROXY header or a TLS handshake rather than from the socket alone.
     peer: OnceCell<Box<ClientPeer>>,
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
@@ -217,7 +218,7 @@ impl Connection {
         {
             // Polling a blocked connection records how much the client has received.
             TimeoutStatus::Active if self.io_state.is_write_blocked() => self.wake(),
-            // Its upload window may grow again.
+            // Wake the connection so that it can check whether its upload window may grow again.
             TimeoutStatus::Active if self.buffered_upload_bytes.get() > 0 => self.wake(),
             TimeoutStatus::Active => {}
             TimeoutStatus::Idle => self.signal(Signal::Drain),
@@ -273,8 +274,8 @@ impl Connection {
         self.activity.set_http2();
     }
 
-    /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
-    /// header names.
+    /// Returns whether the next HTTP/2 response adds all its headers to the HPACK table, including those with unique values.
+    /// Later responses can then refer to the header names by index.
     pub(super) fn should_index_all_headers(&self) -> bool {
         self.response_count
             .get()
@@ -347,7 +348,7 @@ impl Connection {
 /// Counts a request as in flight, from its headers to the end of its response.
 pub(super) struct RequestGuard {
     connection: Rc<Connection>,
-    /// Whether the request counts toward the minimum number that the worker admits at any memory pressure.
+    /// Whether the request is one of the reserved number of requests that the worker admits even at critical memory pressure.
     uses_memory_reserve: bool,
     /// The request's concurrency slots, which are released when the exchange ends.
     pub(super) slots: Slots,
@@ -359,7 +360,8 @@ impl RequestGuard {
         Self::begin(connection, pressure >= Pressure::Critical)
     }
 
-    /// Creates the guard of an established tunnel, which does not count toward the worker's guaranteed requests.
+    /// Creates the guard of an established tunnel. A tunnel does not use the worker's reserve of requests for critical memory
+    /// pressure.
     pub(super) fn for_tunnel(connection: &Rc<Connection>) -> Self {
         Self::begin(connection, false)
     }

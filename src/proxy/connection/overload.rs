@@ -18,8 +18,8 @@ const IO_STEPS_PER_CLOCK_READ: u32 = 32;
 const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Each round of load shedding frees the excess memory plus a margin of `budget / SHED_MARGIN_DIVISOR`.
 const SHED_MARGIN_DIVISOR: u64 = 20;
-/// Memory usage must grow by `budget / SHED_GROWTH_DIVISOR` before another round of load shedding. The allocator reuses freed
-/// memory before it returns it, so constant usage means that the last round was enough.
+/// Memory usage must grow by `budget / SHED_AGAIN_GROWTH_DIVISOR` before another round of load shedding starts. The allocator
+/// reuses freed memory instead of returning it at once, so constant usage means that the last round was enough.
 const SHED_AGAIN_GROWTH_DIVISOR: u64 = 100;
 
 /// The state of one worker's memory sampling.
@@ -32,8 +32,10 @@ pub(crate) struct MemorySampler {
 }
 
 impl MemorySampler {
-    /// Counts an I/O step that may buffer data, and samples the memory usage if the interval has passed. A timer is not enough:
-    /// its task waits behind all ready connections, and thousands of those can fill the budget first.
+    /// Counts an I/O step that may buffer data, and samples the memory usage if the sampling interval has passed.
+    ///
+    /// A timer alone would sample too late. Its task runs after all ready connections, and thousands of connections can exhaust
+    /// the memory budget before then.
     pub(crate) fn count_io_step(&self, worker: &Worker) {
         let steps = self.io_step_count.get().wrapping_add(1);
         self.io_step_count.set(steps);

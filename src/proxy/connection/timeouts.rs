@@ -262,8 +262,8 @@ impl ActivityTracker {
         }
     }
 
-    /// Checks the minimum rate of a request body. Only ticks at which a read waits for the client count, so a slow upstream
-    /// does not penalize the client. Once the response has begun, the exchange is bidirectional, and only the upstream's idle
+    /// Checks the minimum rate of a request body. A tick counts only if a read is waiting for the client, so the client is not
+    /// penalized for a slow upstream. Once the response has begun, the exchange is bidirectional, and only the upstream's idle
     /// timeout applies.
     fn check_body_rate(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> TimeoutStatus {
         let bytes = io_state.request_body_bytes();
@@ -341,7 +341,7 @@ mod tests {
             activity.check_timeouts(&io_state, 0, 34, &TIMEOUTS),
             TimeoutStatus::Expired
         );
-        // A head that arrives has its own time.
+        // Once the next request begins to arrive, the header timeout applies instead of the idle timeout.
         activity.end_request(&io_state, 40);
         io_state.count_read();
         assert_eq!(
@@ -364,7 +364,7 @@ mod tests {
             io_state.count_body(24);
             assert_eq!(check(), TimeoutStatus::Active);
         }
-        // Nobody waits for it: the upstream is slow.
+        // This tick does not count: the upstream is slow, so no read is waiting for the body.
         io_state.set_body_state(true, false);
         assert_eq!(check(), TimeoutStatus::Active);
         io_state.set_body_state(true, true);
@@ -380,7 +380,8 @@ mod tests {
     fn a_client_has_to_take_its_response_at_the_least_rate_while_it_waits() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
         let check = || activity.check_timeouts(&io_state, 1, 0, &TIMEOUTS);
-        // A part waits for room in its stream; 10 bytes of others are taken in 5 ticks, then 9.
+        // One response is blocked by flow control. The client reads 10 bytes of other responses in 5 ticks, and then only 9 in
+        // the next 5.
         activity.set_response_blocked(true);
         activity.set_response_blocked(true);
         activity.set_response_blocked(false);
@@ -399,7 +400,7 @@ mod tests {
         assert_eq!(check(), TimeoutStatus::Expired);
         activity.set_response_blocked(false);
         assert_eq!(check(), TimeoutStatus::Active);
-        // The connection itself is blocked: no write goes on, and what was written is taken.
+        // The socket is blocked: no write succeeds, but the client keeps acknowledging earlier data.
         let mut untaken = 1000;
         for _ in 0..20 {
             untaken -= 2;
@@ -410,14 +411,14 @@ mod tests {
             tick_until_timeout(&activity, &io_state, 1, 0).1,
             TimeoutStatus::Expired
         );
-        // As long as room comes and goes, it moves.
+        // A socket that alternates between blocked and writable counts as making progress.
         for _ in 0..20 {
             io_state.count_write(0);
             assert_eq!(check(), TimeoutStatus::Active);
             io_state.set_write_blocked(untaken);
             assert_eq!(check(), TimeoutStatus::Active);
         }
-        // Its request has ended, and the client still has to take the response.
+        // The rate also applies after the request has ended, while the client has not read the whole response.
         activity.end_request(&io_state, 0);
         assert_eq!(
             tick_until_timeout(&activity, &io_state, 0, 0).1,

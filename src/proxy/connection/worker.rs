@@ -32,7 +32,8 @@ use crate::state::connection_limit::ClientConnectionLimit;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
 use crate::telemetry::metrics::{ProxyMetrics, WorkerCounters};
 
-/// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.
+/// The number of concurrent requests that a worker admits at any memory pressure. This reserve keeps a node serving when
+/// something other than traffic has used up its memory.
 const MEMORY_RESERVE_REQUESTS_MAX: u64 = 32;
 
 /// The state that the connections of one worker thread share.
@@ -138,10 +139,11 @@ impl Worker {
         self.memory_sampler.count_io_step(self);
     }
 
-    /// Whether the request that has just become in flight must be rejected to stay within the memory budget.
+    /// Returns whether the newest request in flight must be rejected to stay within the memory budget.
     ///
-    /// Tunnels and older requests, such as event streams, may stay open for hours and do not use up the guarantee. They do
-    /// count against a request for another tunnel, because nothing else would bound the number of tunnels.
+    /// At critical memory pressure, a worker still admits a small reserve of requests. Tunnels and requests that began earlier,
+    /// such as event streams, do not use up that reserve, because they may stay open for hours. They do count when the new
+    /// request asks for a tunnel, because nothing else bounds the number of tunnels.
     pub(crate) fn is_overloaded(&self, wants_tunnel: impl FnOnce() -> bool) -> bool {
         self.memory().pressure() >= Pressure::Critical
             && self.metrics_shard().requests_in_flight.get() > MEMORY_RESERVE_REQUESTS_MAX

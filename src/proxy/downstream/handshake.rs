@@ -58,8 +58,8 @@ impl ClientStream {
         }
     }
 
-    /// Returns whether the client may use HTTP/2 (if `http2`) or HTTP/1. Over TLS it must use the protocol that ALPN
-    /// negotiated, if any (RFC 7301 §3.2, RFC 9113 §3.2).
+    /// Returns whether the client may use the given protocol: HTTP/2 if `http2` is true, otherwise HTTP/1. If ALPN negotiated a
+    /// protocol, the client must use that one (RFC 7301 §3.2, RFC 9113 §3.2).
     pub(crate) fn alpn_allows(&self, http2: bool) -> bool {
         let negotiated = match self {
             Self::Plain(_) => None,
@@ -221,7 +221,7 @@ async fn run_unless_closed<F: Future>(connection: &Connection, work: F) -> Optio
     }
 }
 
-/// Waits until the worker closes the connection: immediately, or after a grace period if it drains.
+/// Waits until the worker signals that the connection must close. If the signal is to drain, also waits for a grace period.
 async fn wait_for_close(connection: &Connection) {
     if wait_for_signal(connection, Signal::Drain).await == Signal::Drain {
         let _ = tokio::time::timeout(DRAIN_GRACE, wait_for_signal(connection, Signal::Close)).await;

@@ -14,8 +14,8 @@ use super::preface::PrefixedStream;
 use crate::connection::{Connection, Signal};
 
 const READ_BUFFER_BYTES: usize = 16 * 1024;
-/// The time without input after which a client is considered done. One that is still reading from its receive buffer sends
-/// window updates more often.
+/// The time without input after which a client is considered done. A client that is still reading its response sends window
+/// updates at shorter intervals.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
 /// Shuts down the write side, and discards input until the client closes. Closing with unread input would reset the connection,

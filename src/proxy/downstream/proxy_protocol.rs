@@ -222,7 +222,7 @@ mod tests {
                 complete_status(client, line.len()),
                 "{line}"
             );
-            // What follows is the client's.
+            // Bytes after the header are client data, and are not part of the header's length.
             let followed = format!("{line}GET / HTTP/1.1\r\n");
             assert_eq!(
                 parse(followed.as_bytes()),
@@ -298,7 +298,7 @@ mod tests {
             (0x21, 0x00, &[], None),
             (0x21, 0x31, &unix, None),
             (0x20, 0x00, &[], None),
-            // A balancer's own connection is its own whatever addresses it gives.
+            // The LOCAL command marks the load balancer's own connection, so any addresses in the header are ignored.
             (0x20, 0x11, &v4, None),
             (0x20, 0xff, &[1, 2, 3], None),
         ] {

@@ -52,7 +52,8 @@ fn log_failure(error: &io::Error) {
     weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "connection closed");
 }
 
-/// Establishes a connection, and returns it if it uses HTTP/1. Any other is served here until it ends.
+/// Establishes a connection, and returns it if it uses HTTP/1. A connection with any other protocol is served to its end by
+/// this function.
 async fn open_http1_or_serve(
     connection: Rc<Connection>,
     stream: TcpStream,
@@ -71,7 +72,7 @@ async fn open_http1_or_serve(
         }
     };
     let io = read_preface(&connection, stream).await?;
-    // The plan keeps its configuration alive, so the connection must not hold it.
+    // The connection must not keep `plan`, because that would keep the configuration in memory after a reload.
     let plan = connection.config();
     let config = &plan.shared.config().proxy;
     if !io.is_http2() {
@@ -103,7 +104,7 @@ async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
         if connection.io_state().is_aborted() {
             return Poll::Ready(Shutdown::Abrupt);
         }
-        // The connection first: a request that has already arrived is in flight.
+        // Poll the connection before the signal, so that a request that has already arrived counts as in flight.
         if let Poll::Ready(ended) = Pin::new(&mut http).poll(cx) {
             return Poll::Ready(ended);
         }

@@ -90,7 +90,8 @@ impl ClientHello {
     }
 }
 
-/// Routes the connection like `GET /` for its server name. `None` if that route terminates TLS, or if there is none.
+/// Finds the passthrough target by routing a `GET /` request for the connection's server name. Returns `None` if no route
+/// matches, or if the matching route terminates TLS.
 pub(crate) fn find_target(
     connection: &Connection,
     hello: &ClientHello,
@@ -147,7 +148,7 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
         consumer: None,
     });
     let connected = upstream.connect_tcp(hash).await;
-    // A reload can now free it.
+    // Release the upstream, so that a reload can free it while the connection is still open.
     drop(upstream);
     count(
         connected

@@ -92,12 +92,14 @@ impl<'r> OutboundRequest<'r> {
         if route.basic_auth.is_some() {
             parts.headers.remove(header::AUTHORIZATION);
         }
-        // After hop-by-hop headers are gone, so that a client cannot remove these with `Connection`.
+        // Add these headers after the hop-by-hop headers are removed, so that a client cannot remove them by naming them in
+        // `Connection`.
         if let Some((added, (_, config))) = auth {
             added.apply_to_request(config, &mut parts.headers);
         }
         if let Some(prefix) = target.forwarded_prefix.as_deref() {
-            // Only a trusted proxy's value is still there, and it takes precedence.
+            // An existing value takes precedence. It must come from a trusted proxy, because untrusted values were already
+            // removed.
             let entry = parts.headers.entry(X_FORWARDED_PREFIX);
             entry.or_insert_with(|| prefix.clone());
         }

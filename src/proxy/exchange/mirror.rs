@@ -24,8 +24,8 @@ use crate::upstream::{
 /// How long a mirror's response is read so that its connection can be reused. Most responses end within this time.
 const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sends copies of a request to the mirrors of its route, with the same `head` as for the upstream, once `body` has been
-/// forwarded.
+/// Sends a copy of a request to each mirror of its route, once `body` has been forwarded to the upstream. The copies use the
+/// same `head` as the upstream request.
 pub(super) fn mirror(
     context: &RequestContext<'_>,
     forwarding: &Forwarding,

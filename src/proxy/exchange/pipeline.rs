@@ -128,7 +128,7 @@ pub(crate) fn serve(
         let context = RequestContext::new(&connection, &plan, &mut request);
         debug_events::log_request_received(&context, &request);
         let mut report = RequestReport::new(&context, &request);
-        // The block keeps the reply, which is large, out of the future.
+        // The reply is large. This block ends its scope before the next await, so that it is not stored in the future.
         let announcing = {
             let decided = request
                 .body()

@@ -118,7 +118,10 @@ fn find_route<'c>(
     ))
 }
 
-/// Rejects a path such as `/jobs%3Acancel` if a server that decodes it would serve `/jobs:cancel` without its restrictions.
+/// Rejects a path whose encoded punctuation could bypass restrictions.
+///
+/// For example, an upstream may decode `/jobs%3Acancel` to `/jobs:cancel`. The request is rejected if the decoded path has
+/// restrictions that the encoded path lacks.
 #[cold]
 fn check_decoded_path<'c>(
     shared: &'c ProxyShared,
@@ -149,7 +152,8 @@ fn check_decoded_path<'c>(
 }
 
 impl<'c> RoutedRequest<'_, 'c> {
-    /// Returns the request attributes that rules use, without a caller. `host` is the `normalize_host` of the `Host` header.
+    /// Returns the request attributes that rate limit rules read, with no authenticated caller set. `host` is the `Host` header
+    /// after `normalize_host`.
     #[inline]
     pub(super) fn request_attrs<'a>(
         &'a self,

@@ -114,8 +114,8 @@ impl Rejection {
         })
     }
 
-    /// Returns the party at fault: `client` or `upstream`. Returns `None` if an operator's policy is merely enforced, so that
-    /// the body is the same as Kong's.
+    /// Returns the party at fault: `client` or `upstream`. Returns `None` if the rejection only enforces an operator's policy.
+    /// The error body then names no party, and is the same as Kong's.
     pub(super) fn party_at_fault(&self) -> Option<&'static str> {
         match self.reason()? {
             RefusalReason::RateLimit | RefusalReason::Address | RefusalReason::Barred => None,

@@ -65,7 +65,8 @@ impl LlmError {
         Self { message, code }
     }
 
-    /// Returns a body with the members of both providers' errors, so that the API need not be known.
+    /// Returns the content type and body of the error. The body has the JSON fields of both OpenAI's and Anthropic's errors, so
+    /// it works with either API.
     fn render(&self, status: StatusCode, request_id: &HeaderValue) -> (&'static str, String) {
         let kind = match status.as_u16() {
             401 => "authentication_error",

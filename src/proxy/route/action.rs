@@ -98,8 +98,8 @@ impl Action {
         }
     }
 
-    /// Returns whether two paths, each with the match that selected it, are rewritten to the same upstream path, for a server
-    /// that decodes slashes.
+    /// Returns whether this action rewrites both `paths` to the same upstream path, as seen by a server that decodes encoded
+    /// slashes. Each path is paired with the path condition that it matched.
     pub(super) fn rewrites_to_same_path(&self, paths: [(&PathMatch, &str); 2]) -> bool {
         let Self::Forward(Forwarding {
             path_change: Some(change),
@@ -208,8 +208,8 @@ impl Forwarding {
         !self.header_changes.is_empty() || self.upstream_header_changes.is_some() || !self.mirrors.is_empty()
     }
 
-    /// Applies the route's header changes to a request for `uri` from `caller` that is otherwise ready to be sent. If `Host` is
-    /// removed, the upstream client sets the target's.
+    /// Applies the route's header changes to a request that is about to be forwarded. `uri` and `caller` provide values for
+    /// templates. If the changes remove `Host`, the upstream client sets it to the target's host.
     pub(crate) fn rewrite_headers(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {
         let changes = self.templates(&self.header_changes, headers, uri, caller);
         match &self.host {
@@ -307,7 +307,7 @@ impl Forwarding {
     }
 }
 
-/// Returns the `Location` of a redirect. It is absolute unless neither the redirect nor the request has a host.
+/// Returns the `Location` of a redirect. The URL is absolute if the redirect or the request has a host, and relative otherwise.
 fn redirect_location(
     redirect: &Redirect,
     matched: &PathMatch,

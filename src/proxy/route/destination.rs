@@ -43,7 +43,8 @@ impl Destination {
         }
     }
 
-    /// Returns a copy of `headers` in which the identity headers that rules read have the values that the upstream receives.
+    /// Returns a copy of `headers` for evaluating rate limit rules. In the copy, each identity header that a rule reads has the
+    /// value that the upstream will receive.
     pub(crate) fn with_identity_headers(
         &self,
         headers: &HeaderMap,
@@ -65,7 +66,7 @@ impl Destination {
         copy
     }
 
-    /// Applies the `idle_timeout` of its route.
+    /// Applies the route's `idle_timeout` to this destination.
     pub(super) fn set_idle_timeout(&mut self, timeout: std::time::Duration) {
         if let Action::Forward(forwarding) = &mut self.action {
             forwarding.timeouts.set_idle_timeout(timeout);

@@ -25,12 +25,13 @@ pub(crate) struct RouteState {
     pub(crate) title_case: TitleCase,
     /// The authentication that requests must pass, if any.
     pub(crate) authentication: Option<RouteAuth>,
-    /// Its external authentication, with the index of that service's upstream.
+    /// The route's external authentication settings, with the index of the authentication service's upstream.
     pub(crate) external_auth: Option<Box<(usize, ExternalAuth)>>,
     pub(crate) basic_auth: Option<Box<BasicAuth>>,
     pub(crate) tls_passthrough: bool,
     pub(crate) llm: Option<Box<LlmRoute>>,
-    /// The destination of requests. With a weighted split, it applies until one of the split's is selected, and if none is.
+    /// The default destination of requests. With a weighted split, it is used before the split selects a destination, and when
+    /// the split selects none.
     pub(crate) destination: Destination,
     split: Option<Box<WeightedSplit>>,
     policies: Option<Box<PolicyChecks>>,
@@ -73,7 +74,8 @@ impl RouteState {
         }
     }
 
-    /// Overrides the `idle_timeout` of its upstreams, if the route has a `timeout` of its own.
+    /// Sets an idle timeout for this route that overrides the `idle_timeout` of its upstreams. Does nothing if `timeout` is
+    /// `None`.
     pub(crate) fn with_idle_timeout(mut self, timeout: Option<std::time::Duration>) -> Self {
         if let Some(timeout) = timeout {
             let destinations = self.split.iter_mut().flat_map(|split| &mut split.destinations);
@@ -118,12 +120,12 @@ impl RouteState {
         }
     }
 
-    /// Whether its `ip_restriction` admits `client`.
+    /// Returns whether the route's `ip_restriction` allows the address `client`.
     pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
         self.policies.as_ref().is_none_or(|it| it.admits_address(client))
     }
 
-    /// Whether its `user_agents` admits a request with `headers`.
+    /// Returns whether the route's `user_agents` setting allows a request with `headers`.
     pub(crate) fn admits_user_agent(&self, headers: &HeaderMap) -> bool {
         self.policies
             .as_ref()

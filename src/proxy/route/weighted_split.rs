@@ -8,8 +8,8 @@ use rand::{Rng as _, RngCore};
 use super::WeightedSplit;
 use crate::upstream::RoundRobin;
 
-/// The maximum splits tracked, which exceeds the possible number of routes. At this limit all entries are cleared, including
-/// those of removed routes.
+/// The maximum number of weighted splits that a worker tracks. It exceeds the possible number of routes. Reaching it clears all
+/// entries, which frees the entries of removed routes.
 const TRACKED_SPLITS_MAX: usize = 20_000;
 /// The maximum random offset at which a worker starts a round robin, so that workers do not all start with the same upstream.
 const ROUND_ROBIN_START_MAX: usize = 256;

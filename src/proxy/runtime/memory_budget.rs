@@ -9,16 +9,18 @@ use weir_node::memory::usage::{MemoryUsageReader, default_budget_bytes};
 
 /// Percentages of the budget at which each level above `Normal` starts.
 const PRESSURE_THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
-/// A level ends this far below its start, so that it does not change with every sample.
+/// The hysteresis of the pressure level, in percent of the budget. A level ends only when usage falls this far below its
+/// threshold, so that the level does not change with every sample.
 const HYSTERESIS_PERCENT: u64 = 3;
-/// The cap on buffered HTTP/2 uploads. Upload windows grow until they reach this or a quarter of the budget. More would only
-/// hide a stalled upstream.
+/// The cap on the total bytes of buffered HTTP/2 uploads. Upload windows stop growing when the total reaches this cap or a
+/// quarter of the memory budget. Buffering more would only hide a stalled upstream.
 const BUFFERED_UPLOAD_BYTES_MAX: u64 = 128 << 20;
 /// The cap on the buffered bodies of requests that are not being forwarded yet. They are also limited to an eighth of the
 /// budget.
 const WAITING_BODY_BYTES_MAX: u64 = 128 << 20;
 
-/// How close the node is to its budget. Each level includes the measures of those below.
+/// The memory pressure: how close the node is to its memory budget. Each level also applies the countermeasures of the lower
+/// levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Pressure {
     Normal,
@@ -39,7 +41,8 @@ pub(crate) struct MemoryBudget {
     pressure: AtomicU8,
     buffered_upload_bytes: AtomicU64,
     waiting_body_bytes: AtomicU64,
-    /// Replaces the measurement unless it is zero, because tests share a process.
+    /// A simulated memory usage for tests, which share one process and so cannot use the real measurement. Zero disables the
+    /// simulation.
     #[cfg(test)]
     pub(crate) simulated_used_bytes: AtomicU64,
 }
@@ -47,7 +50,7 @@ pub(crate) struct MemoryBudget {
 impl Pressure {
     const ALL: [Self; 4] = [Self::Normal, Self::High, Self::Critical, Self::Exhausted];
 
-    /// The level that follows this one when `used` bytes of `budget` are in use.
+    /// Returns the new pressure level, given the current level `self` and a usage of `used` out of `budget` bytes.
     fn level_for_usage(self, used: u64, budget: u64) -> Self {
         let percent = used.saturating_mul(100) / budget.max(1);
         let levels = Self::ALL.into_iter().skip(1).zip(PRESSURE_THRESHOLD_PERCENTS);

@@ -52,7 +52,7 @@ impl ListenerManager {
             let (worker, state) = (Rc::clone(&self.worker), Rc::downgrade(state));
             spawn_local(async move {
                 tokio::time::sleep(timeout).await;
-                // The upgrade fails once the listener's last connection has ended.
+                // The weak reference cannot be upgraded once the listener's last connection has ended.
                 if let Some(state) = state.upgrade() {
                     abort_connections(&worker, &state);
                 }

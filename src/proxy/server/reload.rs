@@ -168,10 +168,11 @@ impl Reloader {
             .map_err(ReloadError::Thread)?;
         let (current, metrics) = (Some(&*previous.tls_watcher), shared.metrics());
         let certificates = TlsListeners::load(&config.listen, current, metrics)?;
-        // Clients can connect once the listeners are bound, so no step that is likely to fail follows.
+        // Clients can connect as soon as the listeners are bound, so all steps that are likely to fail come before the
+        // binding.
         let bound = &self.active.listeners;
         let listeners = bound.reconcile(&previous.listeners, &config.listen, workers.max(1))?;
-        // This comes last, because the watcher reports its certificates as active.
+        // The TLS watcher starts last, because it immediately reports its certificates as active.
         let certificates = if shared.config.listen == config.listen {
             Arc::clone(&previous.tls_watcher)
         } else {
@@ -239,8 +240,8 @@ fn log_listener_changes(previous: &[SocketAddr], next: &[SocketAddr]) {
     }
 }
 
-/// Opens the access log of `config`. If its path is unchanged, the queue and thread are reused, so a stalled file neither
-/// delays reloads nor costs memory with each one.
+/// Opens the access log of `config`. If the path is unchanged, the existing queue and writer thread are reused. A stalled file
+/// therefore does not delay reloads or accumulate queues.
 fn open_access_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
     let log = &config.access_log;
     let is_file = matches!(log.path, AccessLogPath::File(_));
@@ -263,8 +264,9 @@ fn open_access_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc
 }
 
 impl ProxyShared {
-    /// Builds the shared state for `config`, and updates the limiter's rules. The rules come first, because routes refer to
-    /// them by the indexes that they are assigned. Requests on previous routes still charge only their own rules.
+    /// Updates the limiter's rules, and then builds the shared state for `config`. The order matters, because routes refer to
+    /// rules by the indexes that the limiter assigns. Requests that still use previous routes are charged only under the rules
+    /// of those routes.
     fn next_generation(
         &self,
         config: Arc<Config>,
@@ -277,7 +279,7 @@ impl ProxyShared {
         if config.limits.rules != self.config.limits.rules || traits != self.config.rule_properties() {
             let clients = limiter.clients();
             clients.set_rules(config.limiter_rules(), traits, wall_clock());
-            // Rows may have become urgent.
+            // Wakes gossip, because the new rules may make some counts urgent to send.
             drop(self.gossip_waker()());
         }
         limiter.set_overflow(config.limits.overflow);

@@ -118,8 +118,8 @@ struct TickSchedule {
 }
 
 impl TickSchedule {
-    /// Computes the schedule for `plan`, with a period of at most `period_max`. The period must never grow: ages are counted in
-    /// ticks, so earlier ticks would count for more time than has passed.
+    /// Computes the schedule for `plan`, with a tick period of at most `period_max`. The period must never grow. Connection
+    /// ages are counted in ticks, so a longer period would make connections appear older than they are.
     fn new(plan: &WorkerConfig, period_max: Duration) -> Self {
         let config = &plan.shared.config().proxy;
         let shortest = [

@@ -104,7 +104,7 @@ impl ActiveConfig {
         self.changes.send_replace(());
         let next = self.current();
         let is_kept = |one: &Arc<BoundListener>| next.listeners.iter().any(|kept| Arc::ptr_eq(kept, one));
-        // A worker that has not taken its socket of a removed listener yet never will.
+        // Closes the sockets of removed listeners that no worker has taken yet, because no worker will take them now.
         for removed in previous.listeners.iter().filter(|one| !is_kept(one)) {
             removed.close();
         }
@@ -136,7 +136,8 @@ pub(crate) struct WorkerConfig {
     pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The options of each listener, in the same order.
     pub(crate) listener_options: Vec<Rc<ListenerOptions>>,
-    /// The generation number. It is never newer than the configuration, so no later generation is missed.
+    /// The generation number at which this view was built. It may lag behind the configuration but is never ahead of it, so the
+    /// worker cannot miss a reload.
     pub(crate) generation: u64,
 }
 

@@ -8,7 +8,7 @@ use weir_config::Config;
 
 use super::access_log::RequestOutcome;
 
-/// Would export spans in a build with the `otlp` feature.
+/// A placeholder for the tracer in builds without the `otlp` feature. It cannot be instantiated.
 pub enum RequestTracer {}
 
 pub(crate) enum RequestSpan {}

@@ -1,4 +1,5 @@
-//! Detects a load balancer that is missing from `proxy.trusted_proxies`, whose clients all count as one.
+//! Detects a load balancer that is missing from `proxy.trusted_proxies`. All clients behind such a load balancer count as one
+//! client.
 //!
 //! Any client can send a forwarding header, so a few such requests among many direct connections are not evidence.
 
@@ -18,7 +19,7 @@ const FORWARDED_REQUESTS_MIN: u64 = 5;
 pub(crate) struct TrafficTotals {
     /// Requests with a forwarding header from untrusted addresses.
     pub(crate) untrusted_forwarded_requests: u64,
-    /// Connections that were trusted, or had a request without such a header.
+    /// Connections that came from a trusted address, or carried a request without a forwarding header.
     pub(crate) direct_connections: u64,
 }
 
@@ -29,14 +30,15 @@ pub(crate) struct UntrustedProxyDetector(Mutex<ProxyEvidence>);
 struct ProxyEvidence {
     /// The most recent sender, and whether it is certainly a proxy.
     suspected_proxy: Option<(IpAddr, bool)>,
-    /// The first window starts at the first check, and includes the traffic before it.
+    /// The start of the current evidence window. The first window starts at the first check, but also includes all earlier
+    /// traffic.
     window_start: Option<UnixMillis>,
     totals_at_window_start: TrafficTotals,
 }
 
 impl UntrustedProxyDetector {
-    /// Records the sender of a forwarded request, or `None` if nothing depends on client addresses. A private address is
-    /// certainly a proxy if `config` trusts none.
+    /// Records the address that sent a request with a forwarding header. `address` is `None` if no setting depends on client
+    /// addresses. A private address is considered certain to be a proxy if `config` has no trusted proxies.
     pub(crate) fn record_forwarding_sender(&self, address: Option<IpAddr>, config: &Config) {
         if let Ok(mut state) = self.0.try_lock() {
             let is_private = |ip: IpAddr| Selector::Private.networks().any(|network| network.contains(&ip));
@@ -45,7 +47,7 @@ impl UntrustedProxyDetector {
         }
     }
 
-    /// Returns the address of a probable proxy, once for each batch of evidence.
+    /// Returns the address of a probable untrusted proxy, if there is enough evidence. A detection resets the evidence.
     pub(crate) fn detect(&self, totals: TrafficTotals, now: UnixMillis) -> Option<IpAddr> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let forwarded = totals

@@ -266,7 +266,7 @@ async fn the_example_writes_every_second_request_to_its_file() {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    // All or none of a hundred throws of a coin happens once in 10^29 times.
+    // With 50% sampling, the chance that all or none of 100 requests are logged is about 1 in 10^29.
     assert!((1..100).contains(&lines.len()), "{} lines", lines.len());
     for line in lines {
         assert_eq!(

@@ -40,7 +40,7 @@ async fn the_first_examples_limit_and_route_as_they_say() {
     };
     let get = |host: &str, path: &str| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
     with_timeout(async {
-        // Periods that no test outlasts.
+        // The periods are long enough that no window ends during the test.
         for (example, passing) in [(MINIMAL, 5), (QUOTAS, 50)] {
             let gateway = run(&example.replace("/day", "/year").replace("/minute", "/month"));
             for number in 1..=passing + 1 {
@@ -167,7 +167,7 @@ async fn the_example_of_clients_limits_them_by_what_proxies_say() {
             ask(balancer, by_balancer("2001:db8:0:1ff::2")).await.status(),
             200
         );
-        // All of one /56 are one client, whichever way they come.
+        // All addresses in one /56 count as one client, whether they arrive through the CDN or the load balancer.
         assert_eq!(ask(cdn, by_cdn("2001:db8:0:180::3")).await.status(), 429);
         assert_eq!(
             ask(balancer, by_balancer("2001:db8:0:180::4")).await.status(),

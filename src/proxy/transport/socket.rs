@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Vectored writes of up to this size are copied into one buffer, which costs less than the kernel's handling of several
-/// (`send(2)` saves 0.3 µs per message over `writev(2)`).
+/// The maximum size of a vectored write that is copied into one buffer. The copy is cheaper than passing several buffers to the
+/// kernel: `send(2)` saves 0.3 µs per message over `writev(2)`.
 const COALESCED_WRITE_BYTES_MAX: usize = 2048;
 
 /// The TCP connection below HTTP and TLS.

@@ -1,6 +1,7 @@
 //! Implements `AsyncWrite` for a wrapper by delegating to its inner stream.
 
-/// Implements `AsyncWrite` for a wrapper by its field `$io`. The optional method `$wrote` gets the result of each write.
+/// Implements `AsyncWrite` for a wrapper by delegating to its field `$io`. The optional method `$wrote` is called with the
+/// result of each write.
 macro_rules! write_through {
     (impl[$($generics:tt)*] for $wrapper:ty, to $io:ident $(, telling $wrote:ident)?) => {
         impl<$($generics)*> ::tokio::io::AsyncWrite for $wrapper {

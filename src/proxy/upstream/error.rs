@@ -95,11 +95,11 @@ impl UpstreamError {
         }
     }
 
-    /// Whether nothing was sent, and another endpoint may accept a connection.
+    /// Returns whether the request failed before anything was sent, in a way that may not affect other endpoints.
     pub(super) fn is_connect_failure(&self) -> bool {
         match self {
             Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout => true,
-            // Local ports run out per destination.
+            // Local ports run out per destination, so a port may still be free for another endpoint.
             Self::LocalResourcesExhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
             _ => false,
         }
@@ -133,7 +133,7 @@ impl RequestLossReason {
     }
 
     fn from_h2(error: &h2::Error) -> Option<Self> {
-        // Streams that the server has started continue after its GOAWAY; h2 fails only the others with this error.
+        // h2 returns this error only for streams that the server had not started. Started streams continue after a GOAWAY.
         if error.is_go_away() && error.is_remote() {
             return Some(Self::GoAway);
         }
@@ -155,8 +155,8 @@ fn is_reset(error: &io::Error) -> bool {
 }
 
 impl TransportError {
-    /// Whether the server closed the connection without a reset, so that all its data has arrived. Many TLS servers do so
-    /// without a close_notify.
+    /// Returns whether the server closed the connection without a reset, which means that all its data has arrived. Many TLS
+    /// servers close this way without sending a `close_notify` alert.
     pub(super) fn is_eof(&self) -> bool {
         match self {
             Self::Closed => true,

@@ -1,7 +1,7 @@
 //! `/v1/check`: rate limit checks over plain HTTP, for nginx's `auth_request` and for programs. Parsing is pure.
 //!
-//! Text from a client belongs in `X-Weir-Key` or in the body, never among the query parameters: a value with `&hits=0` in it
-//! must not become a parameter, and a header that a client sends must not change the check.
+//! Callers must pass client-supplied text in `X-Weir-Key` or in the body, never in the query string. In a query string, a value
+//! that contains `&hits=0` would inject a parameter. Likewise, a header that a client sends must not change the check.
 
 use std::str::FromStr;
 
@@ -221,7 +221,7 @@ impl CheckRequest {
 
     fn respond(&self, result: &ServiceDecision) -> Response<Body> {
         let status = match result.is_denied {
-            // As in the proxy: a retry cannot succeed.
+            // Respond with 403, as the proxy does, because retrying a forbidden request cannot succeed.
             true if result.is_forbidden => StatusCode::FORBIDDEN,
             true => self.denied_status,
             false => StatusCode::OK,

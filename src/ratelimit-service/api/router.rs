@@ -78,7 +78,7 @@ impl Router {
             self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             return unauthorized_response(api);
         }
-        // Even a GET consumes quota, so a web page must not be able to make a browser exhaust other clients' limits.
+        // Even a GET consumes quota. Reject browser requests that a web page could use to exhaust other clients' limits.
         if api == Api::Check
             && self.auth_token_hash.is_none()
             && cross_site::may_be_from_web_page(version, request.headers(), self.listens_on_loopback)

@@ -14,7 +14,7 @@ pub(crate) struct ServiceDecision {
     pub(crate) is_denied: bool,
     /// Whether a denylist or a missing key rejects the call, regardless of its usage.
     pub(crate) is_forbidden: bool,
-    /// Whether the call counts in all of its limits or in none, so that a denied call is not counted.
+    /// Whether the call is counted atomically, in all of its limits or in none. If so, a denied call is not counted.
     pub(crate) counts_all_or_none: bool,
     /// The label of the denial reason, if the call is denied.
     pub(crate) denial_reason: &'static str,

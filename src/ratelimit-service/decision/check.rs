@@ -62,8 +62,8 @@ impl Evaluator {
             .await
     }
 
-    /// Decides a check of `items`. Waits for peers as long as a proxied request would and, if `queue` is set, in the queues of
-    /// their rules.
+    /// Decides a check of `items`. The check waits for peers for as long as a proxied request would. If `queue` is set, it may
+    /// also wait in the queues of the items' rules.
     pub(crate) async fn decide_check(
         &self,
         config: &ActiveConfig,
@@ -88,7 +88,7 @@ impl Evaluator {
         } else {
             let budget = match queue {
                 true => WaitBudget::UNLIMITED,
-                // The pause check has already run.
+                // The `resync` call above has already waited for the peers' counts after any process pause.
                 false => WaitBudget::without_queuing(Duration::ZERO, Duration::MAX),
             };
             self.decider.decide_without_slots(&counted, now, budget).await
@@ -190,8 +190,8 @@ impl Evaluator {
     }
 }
 
-/// Returns the charges of the `items` that have a rule. Items with the same key become one charge, so that all of them fit or none
-/// does. An item without hits is checked as if it had one.
+/// Returns the charges of the `items` that have a rule. Items with the same key are merged into one charge, so they are
+/// admitted or denied together. An item with zero hits is checked as if it had one hit.
 fn charges_for_items<'i, 'q: 'i>(
     items: impl IntoIterator<Item = &'i CheckItem<'q>>,
 ) -> Result<Vec<Charge>, RequestError> {
@@ -216,12 +216,13 @@ fn charges_for_items<'i, 'q: 'i>(
 
 type WindowStatesByKey<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
 
-/// Splits the window states of `decision`, which are in the order of `charges`, by rule and key.
+/// Groups the window states of `decision` by rule and key. The states must be in the order of `charges`.
 fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStatesByKey<'d> {
     let mut states = WindowStatesByKey::new();
     let mut rest = decision.windows.as_slice();
     for charge in charges {
-        // A rule has one limit of each kind and period. Their number can change within a config generation.
+        // A rule has at most one limit of each kind and period, so a repeated limit starts the states of the next charge. The
+        // number of limits cannot be used, because it can change within a configuration generation.
         let limit =
             |state: &WindowState| (state.period, state.is_window(), state.is_bucket(), state.is_ban());
         let first = rest.first().map(limit);
@@ -248,7 +249,7 @@ fn denied_key(charges: &[Charge], decision: &Decision) -> Option<KeyHash> {
 }
 
 impl CheckItem<'_> {
-    /// Returns the rule index and the key of its counter, if it is counted.
+    /// Returns the item's rule index and counter key, or `None` if no rule counts the item.
     fn rule_and_key(&self) -> Option<(usize, KeyHash)> {
         match self.matched_limit.as_ref()?.limit {
             ResolvedLimit::RuleIndex(rule_index) => Some((rule_index, self.key)),

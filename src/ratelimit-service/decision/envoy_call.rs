@@ -1,7 +1,8 @@
 //! Handles `ShouldRateLimit` as envoyproxy/ratelimit does (src/service/ratelimit.go), for `weir run` and `weir ratelimit`.
 //!
-//! Each descriptor is counted independently, even if it or another one is over its limit. Envoy reports costs after the
-//! response with an ordinary call and ignores the reply, so hits beyond the limit must still count.
+//! Each descriptor is counted independently, even if any descriptor of the call is over its limit. Hits beyond the limit must
+//! count because Envoy also uses ordinary calls to report the cost of a request that it has already served. Envoy ignores the
+//! reply to such a call.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -209,7 +210,7 @@ fn resolve_descriptor_limits<'a>(
     domain: Option<NodeId>,
     call: &'a RateLimitCall,
 ) -> Vec<Option<DescriptorWithLimit<'a>>> {
-    // An override without a valid unit is ignored: failing the call would admit the request.
+    // Ignore a limit override without a valid unit. If the call failed instead, Envoy would admit the request.
     let requested = |descriptor: &CallDescriptor| {
         let limit = descriptor.limit.filter(|_| domain.is_some())?;
         Some((limit.requests_per_unit, Unit::from_proto_number(limit.unit)?))
@@ -301,7 +302,8 @@ impl DescriptorWithLimit<'_> {
     }
 }
 
-/// Returns whether a call is over the limit: if any ordinary descriptor is, or if all descriptors in quota mode are.
+/// Returns whether a call is over the limit. It is if any descriptor outside quota mode is over its limit, or if all
+/// descriptors in quota mode are over theirs.
 fn is_over_limit(statuses: &[LimitStatus]) -> bool {
     let (mut is_ordinary_over, mut are_quotas_over) = (false, None);
     for status in statuses.iter().filter(|status| !status.is_unlimited) {

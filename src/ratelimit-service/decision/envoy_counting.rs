@@ -1,8 +1,8 @@
 //! Counts the descriptors of a `ShouldRateLimit` call independently, within Envoy's timeout.
 //!
-//! Hits that may be within the limit go through the ordinary decision, so leases and tokens protect the limit. Denied hits are
-//! then counted beyond the limit, but only once they no longer fit on top of the admitted hits. Counted any earlier, they would
-//! deny the calls that hold or wait for the rest of the limit.
+//! Hits that may be within the limit go through the ordinary decision, in which leases and tokens enforce the limit. Denied
+//! hits are counted too, but only once the counted hits plus the denied hits exceed the limit. Counting them earlier would deny
+//! other calls that hold or wait for the remaining quota.
 
 #![expect(clippy::disallowed_methods, reason = "a shell: waits end by the real clock")]
 
@@ -25,10 +25,10 @@ use crate::LEASE_WAIT_MAX;
 const WAIT_AFTER_PAUSE_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
 const CALL_TOTAL_WAIT_MAX: Duration = Duration::from_millis(12);
-/// The delays, in milliseconds, between attempts to count denied hits. Their sum exceeds a peer's timeout.
+/// The delays, in milliseconds, between attempts to count denied hits. In total, they are longer than the timeout for a peer.
 const COUNT_RETRY_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
-/// The number of descriptors after which replication is woken early. Otherwise, at 10,000 calls per second, each tick would
-/// process 1,000 changed counters and delay calls on the same core by almost a millisecond.
+/// Replication is woken before its next tick each time that this many descriptors have been counted. Without this, at 10,000
+/// calls per second, each tick would process 1,000 changed counters and delay calls on the same core by almost a millisecond.
 pub(crate) const DESCRIPTORS_PER_GOSSIP_WAKE: u64 = 128;
 
 /// The cap on the hits of one descriptor. It exceeds every limit that envoyproxy/ratelimit supports.
@@ -79,8 +79,8 @@ impl CounterUpdateResult {
 impl Evaluator {
     /// Applies `updates`, and returns their results in the same order.
     ///
-    /// If `stop_increment` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
-    /// value says whether a descriptor without a counter is over its limit.
+    /// If `stop_increment` is `Some` and any descriptor is over its limit, the other descriptors are checked but not counted.
+    /// `Some(true)` means that a descriptor without a counter is already known to be over its limit.
     pub(crate) async fn count_each(
         self: &Arc<Self>,
         updates: Vec<CounterUpdate>,
@@ -89,8 +89,8 @@ impl Evaluator {
         let (evaluator, started) = (Arc::clone(self), Instant::now());
         let mut counting =
             Box::pin(async move { evaluator.count_all(updates, stop_increment, started).await });
-        // Most calls need no wait. The others continue in a task of their own, so that their hits count even if Envoy
-        // cancels the call.
+        // Most calls complete on the first poll. A call that must wait continues in a separate task, so that its hits count
+        // even if Envoy cancels the call.
         let counts = match poll_fn(|context| Poll::Ready(counting.as_mut().poll(context))).await {
             Poll::Ready(counts) => counts,
             Poll::Pending => tokio::spawn(counting).await.expect("counting does not panic"),
@@ -188,7 +188,7 @@ impl Evaluator {
         };
         let (limiter, charges) = (self.limiter(), [update.charge_for(cost)]);
         let now = self.apply_limit_override(update);
-        // The pause check has already run for the whole call.
+        // The call as a whole has already waited for the peers' counts after any process pause.
         let budget =
             WaitBudget::without_queuing(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
         let mut decision = self.decider.decide_without_slots(&charges, now, budget).await;
@@ -213,8 +213,9 @@ impl Evaluator {
         CounterUpdateResult { decision, ..counted }
     }
 
-    /// Counts denied hits in a background task, once the calls that held the rest of the limit at `now` have been counted. If
-    /// their counts do not arrive, for example because a node has failed, the hits are counted after the last delay.
+    /// Counts denied `hits` in a background task. The task first waits for the counts of the calls that had reserved the
+    /// remaining quota at `now`. If those counts do not arrive, for example because a node has failed, the hits are counted
+    /// after the last retry delay.
     fn count_denied_hits_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
         let decider = self.decider.clone();
         tokio::spawn(async move {
@@ -234,7 +235,8 @@ impl Evaluator {
         self.adjust_counter(update, Adjustment::Count(0))
     }
 
-    /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
+    /// Applies `change` to the counter regardless of the limit. The descriptor is reported as over its limit if the new count
+    /// exceeds the limit.
     fn adjust_counter(&self, update: &CounterUpdate, change: Adjustment) -> CounterUpdateResult {
         let (limiter, now) = (self.limiter(), self.apply_limit_override(update));
         let usage = limiter.adjust(update.rule_index, update.key, change, now);

@@ -1,7 +1,7 @@
 //! Bounds the number of named limits that `/v1/check` requests can define. Pure.
 //!
-//! A name is meant to be a constant in an application's code. A caller that builds names from its input would get a new limit
-//! each time.
+//! A limit name is meant to be a constant in an application's code. Without a bound, an application that builds names from its
+//! input could create a new limit with every request.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

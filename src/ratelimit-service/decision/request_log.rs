@@ -43,7 +43,7 @@ impl RequestLog {
         }
     }
 
-    /// Logs the final status, also of a request that was rejected before any decision.
+    /// Logs the final response status. This includes requests that were rejected before any decision.
     #[inline]
     pub(crate) fn log_response<B>(&self, response: &Response<B>) {
         if let Some(id) = &self.request_id {

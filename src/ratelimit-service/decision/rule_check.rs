@@ -1,4 +1,4 @@
-//! A check of one client, under a configured rule or under a limit that comes with the check.
+//! Checks one client against a configured rule, or against a limit that the request supplies.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -17,7 +17,8 @@ use crate::client_lookup::identity_from_key;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
 use crate::validation::{LIMIT_NAME_BYTES_MAX, RequestError};
 
-/// The limit of the internal rules that count request-supplied limits. It applies to a key until a request sets another.
+/// The placeholder limit of the internal rules that count request-supplied limits. It applies to a key until a request supplies
+/// the actual limit.
 const PLACEHOLDER_LIMIT: u64 = u32::MAX as u64;
 
 impl Evaluator {
@@ -113,7 +114,7 @@ impl Evaluator {
         }
         let now = wall_clock();
         self.limit_names.register(name, period.window_at(now).end, now)?;
-        // Envoy's descriptors under the same rule begin with `domain`.
+        // These entries cannot collide with Envoy's descriptors under the same rule, whose first entry is `domain`.
         let entries = [("name".to_owned(), name.to_owned()), ("key".to_owned(), key)];
         let identity = Identity::Descriptor(&entries);
         let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
@@ -130,8 +131,8 @@ impl Evaluator {
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
         let mut result = self.decide_check(&config, &items, false).await?;
-        // A request's limit is set for one window only. If the wait for a lease outlasted that window, the check was admitted
-        // without a limit.
+        // A request-supplied limit is set for one window only. If that window ended during the wait for a lease, the check was
+        // admitted under the placeholder limit and must be repeated.
         let is_unlimited =
             |status: &LimitStatus| status.window.is_some_and(|it| it.limit == PLACEHOLDER_LIMIT);
         if !result.is_denied && result.statuses.iter().any(is_unlimited) {
@@ -147,10 +148,10 @@ impl Evaluator {
         Ok(result)
     }
 
-    /// Selects the tier that counts the check called `name`, and returns it with the key.
+    /// Selects the tier that counts a check of the rule or limit `name`. Returns the tier and the key.
     ///
     /// # Errors
-    /// The final result, if the check is rejected or not counted.
+    /// Returns the final decision if the check is rejected or no tier counts it.
     fn select_tier<'t, K: Copy>(
         &self,
         config: &ActiveConfig,

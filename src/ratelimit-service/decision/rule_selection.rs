@@ -1,7 +1,7 @@
 //! Applies denylists, exemptions, tiers and `one_of` to a check, as far as the client's attributes are known. Pure.
 //!
-//! The caller has chosen the rule, so a selector on an unknown attribute counts as a match in the rule's `for`, and as a
-//! mismatch in every other list.
+//! A selector may test an attribute that the check does not supply. In the rule's `for` list, such a selector counts as a
+//! match, because the caller chose the rule explicitly. In every other list, it counts as a mismatch.
 
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
@@ -23,7 +23,7 @@ pub(crate) struct CheckAttributes<'c> {
     pub(crate) consumer: Option<&'c str>,
     pub(crate) header: Option<(&'c HeaderName, &'c [u8])>,
     pub(crate) path: Option<&'c str>,
-    /// Set during selection to the name of a list that could not be evaluated, and the attribute that it needs.
+    /// The name of a selector list that could not be evaluated, and the attribute that was missing. Set during rule selection.
     pub(crate) unevaluated_list: Cell<Option<(&'static str, &'static str)>>,
 }
 
@@ -33,7 +33,8 @@ pub(crate) struct RuleMatcher {
     catch_all_tier: Tier,
     /// All rules and tiers. The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
-    /// For each rule or tier name, its index in `tiers` and the index range of its alternatives.
+    /// Maps each rule or tier name to its index in `tiers`, and to the index range of its set of mutually exclusive rules and
+    /// tiers.
     tier_indices_by_name: HashMap<String, (usize, Range<usize>)>,
     groups_by_consumer: HashMap<String, Vec<String>>,
 }
@@ -53,7 +54,7 @@ pub(crate) struct TierSet<'s> {
 /// A rule or one of its tiers.
 pub(crate) struct Tier {
     pub(crate) rule_index: usize,
-    /// Whether its cost depends on the request or the response.
+    /// Whether the cost under this tier depends on the request or the response.
     pub(crate) has_variable_cost: bool,
     is_shadow: bool,
     /// The name of the rule that the tier belongs to.
@@ -122,7 +123,7 @@ impl RuleMatcher {
         }
     }
 
-    /// Returns the rule called `name` with its tiers and its `one_of` group, or only the tier of that name.
+    /// Looks up `name`. For a rule, returns the rule with its tiers and its `one_of` group. For a tier, returns only that tier.
     pub(crate) fn tiers(&self, name: &str) -> Option<TierSet<'_>> {
         let (at, all) = self.tier_indices_by_name.get(name)?;
         Some(TierSet {
@@ -139,7 +140,8 @@ impl RuleMatcher {
         }
     }
 
-    /// Returns the member of `tiers` that applies, if any. The key is `None` for a shadow rule that would reject the check.
+    /// Returns the member of `tiers` that applies to the check, if any, together with the key. The returned key is `None` if
+    /// the member is a shadow rule that would reject the check.
     ///
     /// # Errors
     /// The check is rejected, as described for [`for_each_applicable_rule`].
@@ -165,7 +167,7 @@ impl RuleMatcher {
             )
         };
         let matches = |tier: &Tier| {
-            // The route is unknown, so the scope of the named rule stands in for it.
+            // A check has no route, so assume that its route is in the scope of the rule that the caller named.
             if tier.parent_rule != named.parent_rule && !covers_scope(&tier.scope, &named.scope) {
                 return RuleMatch::NotSelected;
             }

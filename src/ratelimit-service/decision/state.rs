@@ -1,4 +1,4 @@
-//! The state that all APIs decide with: the limiter, the metrics, and the rules of the active configuration generation.
+//! The state that all APIs use for decisions: the limiter, the metrics, and the rules of the active configuration generation.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -180,7 +180,7 @@ pub(crate) struct ResponseOptions {
     pub(crate) shadow_mode: bool,
     pub(crate) quota_mode: bool,
     pub(crate) emits_dynamic_metadata: bool,
-    /// While one descriptor is over its limit, the others of the call are not counted.
+    /// Whether a call's other descriptors are left uncounted when one of its descriptors is over its limit.
     pub(crate) stop_increment_over_limit: bool,
     /// The names of the headers for the limit, the remaining hits and the reset.
     pub(crate) rate_limit_header_names: Option<[String; 3]>,

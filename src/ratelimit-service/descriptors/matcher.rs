@@ -84,7 +84,7 @@ impl DescriptorMatch<'_> {
     }
 }
 
-/// Removes the limits that another limit of the same request `replaces`.
+/// Removes each matched limit that is named in the `replaces` setting of another limit that the same request matched.
 pub(crate) fn drop_replaced_limits(matches: &mut [Option<DescriptorMatch<'_>>]) {
     let replaced: HashSet<_> = matches
         .iter()

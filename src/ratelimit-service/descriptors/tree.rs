@@ -86,7 +86,7 @@ enum Wildcard {
         key: String,
         pattern: Pattern,
     },
-    /// The key has a wildcard too, so the pattern covers `KEY_VALUE`.
+    /// A pattern that is matched against the key and the value joined by `_`. Used when the key also contains a wildcard.
     KeyAndValue(Pattern),
 }
 
@@ -164,7 +164,8 @@ impl DescriptorTree {
         let values = node.children_by_key.entry(descriptor.key.clone()).or_default();
         match &descriptor.value {
             None if values.any_value.is_none() => values.any_value = Some(id),
-            // A pattern is an exact value too: Envoy Gateway sends the `*` of a wildcard host name literally.
+            // A pattern is also indexed as an exact value, because Envoy Gateway sends the `*` of a wildcard host name
+            // literally.
             Some(value) if !values.by_exact_value.contains_key(value) => {
                 values.by_exact_value.insert(value.clone(), id);
             }
@@ -228,8 +229,8 @@ impl DescriptorTree {
         path
     }
 
-    /// Returns the entries that identify the counter of `entries`, which matched `id`. At a level with `share_threshold`, the
-    /// pattern replaces the value.
+    /// Returns the entries that identify the counter for a request whose `entries` matched the descriptor `id`. At a level with
+    /// `share_threshold`, the configured pattern replaces the request's value.
     pub(crate) fn counter_key_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
         if !self.nodes[id.0].has_or_inherits_share_threshold {
             return Cow::Borrowed(entries);

@@ -31,5 +31,5 @@ pub(crate) struct RateLimitReply {
     pub(crate) dynamic_metadata: Option<Map<String, Value>>,
 }
 
-/// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.
+/// The maximum time that a call from Envoy waits for a lease. Envoy times out after 20 ms and then admits the request.
 pub const LEASE_WAIT_MAX: Duration = Duration::from_millis(10);

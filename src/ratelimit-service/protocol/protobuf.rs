@@ -20,8 +20,8 @@ use crate::validation::{DESCRIPTORS_MAX, RequestError};
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of entries in all descriptors of a request. Two of the largest Envoy Gateway policies have 600,000.
 const REQUEST_ENTRIES_MAX: usize = 1 << 20;
-/// The size above which a request's elements are counted before it is decoded, because an empty element takes 2 bytes on the
-/// wire and about 50 in memory.
+/// Requests larger than this have their elements counted before decoding. The count bounds memory use: an empty element takes 2
+/// bytes on the wire, but about 50 bytes in memory.
 const ELEMENT_CHECK_THRESHOLD_BYTES: usize = 16 << 10;
 
 /// `envoy.service.ratelimit.v3.RateLimitRequest`.

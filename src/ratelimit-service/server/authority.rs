@@ -1,9 +1,9 @@
 //! Accepts any `:authority` on HTTP/2 connections, as grpc-go does.
 //!
-//! Envoy sends its cluster name unless `authority` is set, such as Istio's `outbound|8081||ratelimit`. The `h2` crate
-//! resets streams with such a value, and Envoy would then admit every request. The service never reads the authority,
-//! so each literal one is replaced before `h2` sees it. The replacement has the same length, which keeps the HPACK
-//! tables of both ends in step (RFC 7541, section 4.1).
+//! By default, Envoy sends its cluster name as the authority, such as Istio's `outbound|8081||ratelimit`. The `h2` crate resets
+//! streams with such a value, and Envoy would then admit every request. The service never reads the authority, so this module
+//! replaces each literal authority before `h2` sees it. The replacement has the same length, which keeps the HPACK tables of
+//! both ends synchronized (RFC 7541, section 4.1).
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -25,8 +25,8 @@ const PRIORITY_FLAG: u8 = 0x20;
 
 /// The index of `:authority` in HPACK's static table.
 const HPACK_AUTHORITY_INDEX: usize = 1;
-/// The number of Huffman codes of each length in bits (RFC 7541, appendix B). The code is canonical, so this suffices
-/// to count the symbols of a string.
+/// The number of Huffman codes of each bit length (RFC 7541, appendix B). HPACK's Huffman code is canonical, so this table is
+/// enough to count the symbols in an encoded string.
 const HUFFMAN_COUNTS_BY_LENGTH: [u32; 31] = [
     0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
@@ -49,7 +49,7 @@ struct FrameFilter {
 enum FilterState {
     #[default]
     AwaitingPreface,
-    /// The next frame starts after this many bytes.
+    /// The number of bytes that remain before the next frame starts.
     BytesUntilNextFrame(usize),
     Http1Passthrough,
 }
@@ -92,8 +92,8 @@ impl FrameFilter {
         count
     }
 
-    /// Starts the next frame and rewrites its authority, if any. Returns the number of its bytes that remain to be passed on
-    /// unchanged, or `None` if more input is needed.
+    /// Starts processing the next frame, and rewrites its authority, if any. Returns how many more bytes of the frame must be
+    /// passed on unchanged, or `None` if more input is needed.
     fn process_frame_start(&mut self) -> Option<usize> {
         let &[high, middle, low, kind, flags, ..] = self.input.first_chunk::<FRAME_HEAD_BYTES>()?;
         let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
@@ -160,7 +160,7 @@ impl<'a> HeaderBlock<'a> {
         }
     }
 
-    /// Reads an integer of up to 21 bits beyond its prefix (section 5.1).
+    /// Reads an HPACK integer (RFC 7541, section 5.1). At most 21 bits may follow its prefix of `prefix_bits` bits.
     fn read_integer(&mut self, prefix_bits: u32) -> Option<usize> {
         let mask = (1 << prefix_bits) - 1;
         let mut value = self.read_byte()? & mask;
@@ -194,7 +194,8 @@ impl<'a> HeaderBlock<'a> {
 fn count_symbols(huffman: &[u8]) -> usize {
     let bytes = huffman.iter();
     let bits = bytes.flat_map(|byte| (0..8).rev().map(move |shift| u32::from(byte >> shift & 1)));
-    // `rank` is the position of the bits so far among the prefixes of their length that are not shorter codes.
+    // `rank` is the position of the bits read so far among all bit strings of that length, excluding those that start with a
+    // shorter code.
     let (mut symbols, mut length, mut rank) = (0, 0, 0);
     for bit in bits {
         (length, rank) = (length + 1, 2 * rank + bit);

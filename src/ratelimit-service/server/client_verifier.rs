@@ -11,7 +11,8 @@ use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, Sign
 
 type SignatureResult = Result<HandshakeSignatureValid, Error>;
 
-/// Accepts clients that the CA has certified under `name`, and holders of this server's own certificate and key.
+/// Verifies client certificates. Accepts a certificate that the CA issued, for `client_name` if that is set. Also accepts this
+/// server's own certificate, which other replicas present.
 #[derive(Debug)]
 pub(crate) struct ClientOrReplicaVerifier {
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,

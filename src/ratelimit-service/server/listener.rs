@@ -228,7 +228,7 @@ fn http_connection_builder() -> auto::Builder<TokioExecutor> {
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
-        // After a pause, Envoy has reset every call that timed out. That must not end the connection.
+        // If this process pauses, Envoy resets every call that times out. That burst of resets must not close the connection.
         .max_pending_accept_reset_streams(STREAMS_MAX as usize)
         .max_header_list_size(HEAD_BYTES_MAX as u32)
         .keep_alive_interval(Some(HTTP1_KEEP_ALIVE_TIMEOUT))

@@ -131,7 +131,8 @@ impl LoadedTls {
         // Connections are long-lived, and a resumed session would skip the check of the client certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        // Peer discovery only returns addresses to try, and the gossip key authenticates the nodes behind them.
+        // The server certificate is not verified. Peer discovery only returns addresses to try, and the gossip key
+        // authenticates the nodes at those addresses.
         let verifier = ServerVerifier::insecure();
         Ok(Self {
             replica_client_config: client(verifier, Some(&material.identity))?,

@@ -80,8 +80,9 @@ pub(crate) enum ConfigSource {
 pub(crate) struct FileSettings {
     pub(crate) runtime_root: PathBuf,
     pub(crate) config_directory: PathBuf,
-    /// The parent directory and name prefix of further paths to load next to `directory`, such as `config.yaml`. With
-    /// `watch_root`, envoyproxy/ratelimit loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
+    /// The parent directory and name prefix of additional configuration paths next to `directory`, such as `config.yaml` next
+    /// to `config`. This matches envoyproxy/ratelimit: with `watch_root`, it loads every path whose dot-separated name starts
+    /// with the value of `RUNTIME_APPDIRECTORY` and a dot.
     pub(crate) sibling_config_prefix: Option<(PathBuf, String)>,
     pub(crate) watch_root: bool,
     pub(crate) ignore_dotfiles: bool,
@@ -394,7 +395,7 @@ fn parse_key_value_pairs(text: &str) -> Option<BTreeMap<String, String>> {
 
 fn log_filter(level: &str) -> Option<&'static str> {
     match level.to_ascii_lowercase().as_str() {
-        // Libraries would log every HTTP/2 frame.
+        // Enable debug logs only for Weir, because libraries would log every HTTP/2 frame.
         "trace" | "debug" => Some("info,weir=debug"),
         "info" => Some("info"),
         "warn" | "warning" => Some("warn"),

@@ -171,8 +171,10 @@ impl Standalone {
     }
 }
 
-/// Lets [`Standalone::serve`] accept the public API's configuration type, which only `weir::compat` can name. [`Standalone`]
-/// has public fields, so it cannot be wrapped there.
+/// A configuration type that [`Standalone::serve`] accepts.
+///
+/// This trait exists because the public API's configuration type is defined in `weir::compat`, which this crate cannot name.
+/// `weir::compat` cannot wrap [`Standalone`] instead, because that struct has public fields.
 pub trait ServiceConfig {
     /// The public API's wrapper of [`RatelimitService`].
     type Service;

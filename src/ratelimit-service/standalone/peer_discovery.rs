@@ -22,8 +22,8 @@ use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
 use crate::protocol::protobuf::BytesCodec;
 
 pub(crate) const LIST_PEERS_PATH: &str = "/weir.ratelimit.v1.Peers/List";
-/// The timeout for DNS resolution, and then for each call. A starting replica that gives up serves without the cluster's
-/// counts, so this allows for a lost packet and a throttled CPU.
+/// The timeout for DNS resolution, and separately for each discovery call. It allows for a lost packet and a throttled CPU,
+/// because a starting replica that times out serves requests without the cluster's counts.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// The maximum number of addresses in a reply. One live peer is enough to join.
 const ADDRESSES_MAX: usize = 64;
@@ -108,7 +108,7 @@ impl Standalone {
                 }
             };
         let tls = self.tls.as_ref().map(|tls| tls.replica_client_config());
-        // A name with many addresses is covered over several rounds.
+        // Start at a random address, so that repeated rounds reach all addresses even if there are more than `calls`.
         let first = rand::random_range(0..addresses.len().max(1));
         let mut pending = JoinSet::new();
         for address in addresses.into_iter().cycle().skip(first).take(calls) {

@@ -156,7 +156,7 @@ impl MetricMapper {
         Ok(())
     }
 
-    /// Writes a histogram of `counts`, the number of calls for each whole number of milliseconds.
+    /// Writes the response time histogram. `counts[n]` is the number of calls that took `n` milliseconds.
     pub(crate) fn write_response_times(
         &self,
         page: &mut String,

@@ -28,7 +28,8 @@ pub(crate) struct BoundPort {
 }
 
 impl Sockets {
-    /// Binds every address of `environment`, the gRPC port once for each of `workers`; blocks.
+    /// Binds every listening address of `environment`. The gRPC port gets one socket for each of the `workers`. This function
+    /// blocks.
     ///
     /// # Errors
     /// An address is invalid or in use.

@@ -22,7 +22,7 @@ pub struct Standalone {
     /// Weir's own metrics of the service.
     pub metrics: Arc<RatelimitMetrics>,
     pub(crate) stats: Arc<EnvoyStats>,
-    /// The latest valid configuration. Calls use it from the next reload of the node.
+    /// The latest valid descriptor configuration. It takes effect for calls at the node's next reload.
     pub(crate) descriptor_tree: Arc<ArcSwapOption<DescriptorTree>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
     pub(crate) metric_mapper: Option<MetricMapper>,

@@ -41,7 +41,7 @@ fn load_config_files(files: &[&str], merge_domains: bool) -> Result<(DescriptorT
     Ok((loader.finish(), warnings))
 }
 
-/// A file of the domain `d`, in which `L9` stands for a limit of 9 per year.
+/// Returns a configuration file for the domain `d`. In `descriptors`, a token such as `L9` stands for a limit of 9 per year.
 fn domain_yaml(descriptors: &str) -> String {
     let limits = regex::bytes::Regex::new("(?-u)L([0-9]+)").unwrap();
     let text = limits.replace_all(
@@ -51,7 +51,8 @@ fn domain_yaml(descriptors: &str) -> String {
     format!("domain: d\ndescriptors: [{}]", String::from_utf8_lossy(&text))
 }
 
-/// Reads `a=1,b=2`, followed by `+HITS`, `-REFUND` or `@LIMIT` (per year), each after a space.
+/// Converts a shorthand such as `a=1,b=2` into a JSON descriptor. The entries may be followed by space-separated options:
+/// `+HITS`, `-REFUND` or `@LIMIT` (per year).
 fn descriptor_json(text: &str) -> Value {
     let mut words = text.split(' ');
     let entries = words
@@ -101,7 +102,7 @@ impl TestService {
         }
     }
 
-    /// Calls with descriptors that are separated by `; `.
+    /// Makes a rate limit call with `descriptors`, which are separated by `; `, and returns the JSON response.
     async fn call_with_descriptors(&self, descriptors: &str) -> Value {
         self.post_json(&json!({"domain": "d", "descriptors": descriptors.split("; ").map(descriptor_json).collect::<Value>()})).await
     }
@@ -116,7 +117,8 @@ impl TestService {
         )
     }
 
-    /// Returns the overall code, and the remaining hits of each descriptor, or `over`.
+    /// Makes a call and summarizes the response: the overall code, then each descriptor's remaining hits, or `over` if it is
+    /// over its limit.
     async fn call_and_summarize(&self, descriptors: &str) -> String {
         let response = self.call_with_descriptors(descriptors).await;
         let statuses =

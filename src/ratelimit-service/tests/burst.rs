@@ -21,7 +21,7 @@ const CALLS_PER_BURST: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.
 const REPLICAS_LIMIT_COST_CASES: [(usize, u64, u64); 5] =
     [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
-/// With these seeds, a timeout on one of ten replicas exhausts the limit while two others have yet to use their leases.
+/// Random seeds for which a timeout on one of ten replicas exhausts the limit before two other replicas have used their leases.
 const MUTUAL_DENIAL_SEEDS: [u64; 3] = [379, 438, 2_284];
 const KEY: KeyHash = KeyHash(7);
 
@@ -92,7 +92,7 @@ impl Replica {
         self.run_calls(Duration::ZERO);
     }
 
-    /// Lets `time` pass for the calls, and runs those that are ready.
+    /// Advances the replica's clock by `time`, and runs the calls that are ready.
     fn run_calls(&self, time: Duration) {
         self.runtime.block_on(async {
             tokio::time::advance(time).await;
@@ -182,9 +182,9 @@ impl TestCluster {
                     self.replicas[index].spawn_call(cost);
                     started += 1;
                 }
-                // The calls of one replica are slow to use their leases.
+                // Run the calls of replica 1 only rarely, so that they are slow to use their leases.
                 3 if index != 1 || rng.random_bool(0.1) => {
-                    // A replica that has answered its calls gets far ahead of the others.
+                    // Once a replica has answered all its calls, advance its clock far ahead of the other replicas.
                     let is_ahead = started == CALLS_PER_BURST && self.replicas[index].are_calls_finished();
                     let millis = if is_ahead || with_timeouts && rng.random_bool(0.5) {
                         6

@@ -10,7 +10,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
     let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
     for (target, left) in [
         ("rule=ips&key=2001:db8::1", 1),
-        // Of the same /64.
+        // An address in the same /64 shares the counter.
         ("rule=ips&key=2001:db8::2", 0),
         ("rule=ips&key=192.0.2.1", 1),
         ("rule=ips&key=::ffff:192.0.2.1", 0),
@@ -201,7 +201,7 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
     }
     let (_, body) = ask("GET /v1/check?rule=all&hits=0 HTTP/1.1").await;
     assert!(body.contains("\"remaining\":9"), "{body}");
-    // nginx passes on what a browser sent, and names the `upstream` that it asks.
+    // nginx forwards the browser's headers, but sets `Host` to the name of its `upstream` block.
     let (status, body) = ask(&format!("GET {question}")).await;
     assert!(
         status == "200" && body.contains("\"remaining\":4"),
@@ -394,7 +394,7 @@ async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
         ("name=a&key=k&limit=2/year", 429, Some(0)),
         ("name=a&key=k&limit=2/year&ip=10.0.0.8", 200, None),
         ("name=a&key=j&limit=2/year&ip=10.0.0.9", 403, None),
-        // A changed limit keeps the count, without the denied hits.
+        // Changing the limit keeps the existing count, which does not include denied hits.
         ("name=a&key=k&limit=5/year", 200, Some(2)),
         ("name=a&key=k&limit=1/year", 429, Some(0)),
         ("name=a&key=j&limit=2/year", 200, Some(1)),
@@ -435,7 +435,7 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
         ("paid&key=10.0.0.2", "free"),
         ("unrelated&key=10.0.0.1", "unrelated"),
         ("partner&ip=10.0.0.3", "partner"),
-        // The key of `partner` is another.
+        // `partner` counts by a different key, so it cannot be selected for this check.
         ("free&key=10.0.0.3", "free"),
     ] {
         assert_eq!(service.problems_text(), "", "before {query}");

@@ -49,7 +49,7 @@ ratelimit:
 struct TestService {
     service: RatelimitService,
     limiter: Arc<Limiter>,
-    /// One message for each time that replication was woken.
+    /// Receives one message each time that replication is woken.
     gossip_wakeups: mpsc::UnboundedReceiver<()>,
 }
 
@@ -68,7 +68,7 @@ impl TestService {
         let limiter = Arc::new(limiter);
         let (wake, wakeups) = mpsc::unbounded_channel();
         let on_due: GossipWaker = Arc::new(move || {
-            // A test that ended hears of nothing.
+            // Sending fails only after the test has ended, so the error is ignored.
             let _ = wake.send(());
             Box::pin(std::future::ready(())) as FlushFuture
         });
@@ -245,7 +245,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
         summarize(&nothing),
         (Code::OverLimit, vec![(Code::OverLimit, 0, 0)])
     );
-    // By the beginning of the value; each value has a limit of its own.
+    // The addresses match by prefix, and each address has a separate counter.
     for (address, code) in [
         ("10.0.0.1", Code::Ok),
         ("10.0.0.1", Code::OverLimit),
@@ -261,7 +261,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
     }
     for entries in [
         &[("unknown", "x")][..],
-        // Deeper, or less deep, than what is configured.
+        // These descriptors have more or fewer entries than the configured ones.
         &[("all", ""), ("more", "")],
         &[("path", "/login")],
         &[("path", "/other"), ("address", "a")],
@@ -401,7 +401,7 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
         summarize(&service.should_rate_limit(&overriding).await).1,
         [(Code::Ok, 4, 0)]
     );
-    // A check passes at exactly the limit, until a cost that does not fit has been counted.
+    // A call with zero hits passes when the count equals the limit. It fails once hits beyond the limit have been counted.
     for (hits, code) in [(0, Code::Ok), (6_000, Code::OverLimit), (0, Code::OverLimit)] {
         assert_eq!(
             summarize(&service.should_rate_limit(&request_for(&[all(Some(hits))])).await).1,
@@ -420,7 +420,7 @@ async fn a_shadow_limit_counts_but_never_denies() {
         assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 1, left)]));
     }
     assert_eq!(service.service.metrics().snapshot().shadow_denied, 2);
-    // What another descriptor denies is counted here too.
+    // A descriptor is counted even if another descriptor denies the call.
     let denied = request_for(&[
         descriptor(&[("watched", "y")]),
         descriptor(&[("address", "192.0.2.9")]),
@@ -493,7 +493,7 @@ async fn a_call_without_local_tokens_waits_for_them() {
         answer.starts_with("HTTP/1.0 200") && answer.contains("\"remaining\":3"),
         "{answer}"
     );
-    // The peers say that nobody has any left.
+    // Simulate peers that reply that no tokens are left in the cluster.
     let limiter = Arc::clone(&service.limiter);
     let denying = async {
         let short = loop {

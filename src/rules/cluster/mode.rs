@@ -80,8 +80,8 @@ impl fmt::Display for NoSharePolicy {
     }
 }
 
-/// The policy for a request under a bounded rule when the counter table is full. Rows of a bounded rule are not evicted before
-/// their window ends, because a recreated row would spend its share twice.
+/// The policy for a request under a bounded mode rule when the counter table is full. The rows of such a rule cannot be evicted
+/// before their window ends, because the node would spend its share of tokens again after recreating a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OverflowPolicy {

@@ -16,9 +16,11 @@ pub struct GossipSendThresholds {
 }
 
 impl Default for GossipSendThresholds {
-    /// Returns α = 0.2 and ε = 0.01. In simulation, this α costs 34 to 331 datagrams per node and ten-second window, and admits
-    /// at most 1.003 times the limit. ε is the error that a partitioned group of nodes adds if it never receives the withheld
-    /// rows.
+    /// Returns α = 0.2 and ε = 0.01.
+    ///
+    /// In simulation with this α, each node sends 34 to 331 datagrams per ten-second window, and the cluster admits at most
+    /// 1.003 times the limit. ε bounds the additional over-admission if a network partition prevents withheld rows from being
+    /// delivered.
     fn default() -> Self {
         Self {
             alpha_permille: 200,
@@ -37,8 +39,8 @@ impl GossipSendThresholds {
         unsent >= 1 && (u128::from(unsent) + 1) * divisor > scaled
     }
 
-    /// Returns whether a row with `local` hits is too small to affect `limit` yet, and may stay unsent: it is at most `ε·limit
-    /// / replicas`, and the known `total` is below half of the limit.
+    /// Returns whether a row with `local` hits may stay unsent because it is still too small to affect `limit`. Both conditions
+    /// must hold: `local` is at most `ε·limit / replicas`, and the known `total` is below half of the limit.
     #[must_use]
     pub fn is_held_back(self, local: u64, total: u64, limit: u64, replicas: u32) -> bool {
         let share = u128::from(local) * 1000 * u128::from(replicas.max(1));

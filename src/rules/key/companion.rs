@@ -1,7 +1,7 @@
-//! Companion rows: ordinary G-Counter rows under derived rule IDs that store more about the key of a limit.
+//! Companion rows, which store additional state for a key of a limit, such as refunds or a ban.
 //!
-//! They need no frame or snapshot format of their own, and nodes that do not know them relay them like the rows of an
-//! unknown rule.
+//! They are ordinary G-Counter rows under rule IDs derived from the limit's ID, so they need no separate frame or snapshot
+//! format. A node that does not support them relays them like the rows of an unknown rule.
 
 use super::{RowKey, RuleId};
 
@@ -11,8 +11,8 @@ use super::{RowKey, RuleId};
 pub enum CompanionKind {
     /// Refunded hits. Usage is the count minus the refunds.
     Refunds = b'f',
-    /// The hits of all holds (provisional charges). Each hold is refunded when its response adds the actual cost to the limit's
-    /// own row. For a bucket, the number of holds.
+    /// The total hits of all holds, which are provisional charges made before the response arrives. When the response arrives,
+    /// its hold is refunded and the actual cost is added to the limit's main row. For a bucket, this is the number of holds.
     HeldHits = b'h',
     /// The number of times that the provisional charges (holds) of a key have moved to new rows.
     HoldGeneration = b'g',
@@ -30,7 +30,8 @@ pub enum CompanionKind {
     ServedHits = b'm',
 }
 
-/// A companion's ID is `w:`, its kind, and the low 40 bits of the ID of its limit.
+/// The first two bytes of every companion rule ID. They are followed by one byte for the kind, and by the low 40 bits of the
+/// limit's ID.
 const COMPANION_ID_PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
 const KIND_SHIFT: u32 = 40;
 

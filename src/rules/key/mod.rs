@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn hashes_are_the_same_in_every_build() {
-        // Nodes of different versions count together only while these stand.
+        // These hashes must never change. Nodes of different versions share counts only if they compute the same hashes.
         let hasher = IdentityHasher::new(*b"0123456789abcdef");
         let address = hasher.hash(&Identity::Ip("192.0.2.1".parse().unwrap()));
         let reference = SipHasher24::new_with_key(b"0123456789abcdef").hash(&[1, 192, 0, 2, 1]);

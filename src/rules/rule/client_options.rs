@@ -16,7 +16,7 @@ pub struct RuleProperties {
     pub uses_parent_counters: bool,
     /// Whether the tier of each client's last request is replicated.
     pub replicates_client_tier: bool,
-    /// Whether the rule's key is a part of the request that carries credentials.
+    /// Whether the rule counts by a request attribute that contains credentials.
     pub counts_by_credential: bool,
 }
 

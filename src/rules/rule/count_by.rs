@@ -40,9 +40,9 @@ pub enum CountBy {
     Descriptor,
 }
 
-/// A key with two to four parts, or with a part that [`CountBy`] has no variant for.
+/// A rate limit key that combines two to four parts. Also used for a single part that has no [`CountBy`] variant.
 ///
-/// The parts are sorted by their text form, because their order affects the rule's ID.
+/// The parts are sorted by their text form, so that the rule's ID does not depend on the configured order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CompositeKey {
     all_parts: Box<[KeyPart]>,

@@ -12,13 +12,13 @@ use crate::key::{FIXED_HASH_KEY, RuleId};
 pub struct RuleIdHasher(SipHasher24);
 
 impl RuleIdHasher {
-    /// Returns the IDs of `rule`.
+    /// Returns a hasher that derives the limit IDs of `rule`.
     #[must_use]
     pub fn for_rule(rule: &Rule) -> Self {
         Self::new(&rule.name, &rule.count_by.to_string())
     }
 
-    /// Returns the IDs of `rule`, or of its parent rule if it is a tier.
+    /// Returns a hasher that derives the limit IDs of `rule`, or those of its parent rule if `rule` is a tier.
     #[must_use]
     pub fn for_parent_rule(rule: &Rule) -> Self {
         Self::new(parent_rule_name(rule), &rule.count_by.to_string())

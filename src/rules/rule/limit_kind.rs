@@ -22,16 +22,18 @@ pub enum LimitKind {
     },
     /// `20 concurrent`: requests in flight. The period has no meaning.
     Concurrency,
-    /// `queue 200 for 1s`: the requests per key and node that may wait for the other limits of the rule, and for how long.
+    /// `queue 200 for 1s`: a queue for requests that exceed the rule's other limits. The number is the queue length per key and
+    /// node, and the period is the maximum wait.
     Queue,
-    /// `ban 10m after 20/minute`: the denials per window that ban a key.
+    /// `ban 10m after 20/minute`: bans a key once it reaches this number of denials in a window.
     Ban {
         /// The length of a ban.
         duration: Duration,
     },
 }
 
-/// The longest ban, and the longest time for a bucket to refill. Both are replicated in windows of limited length.
+/// The maximum duration of a ban, and the maximum time for a bucket to refill. The cap is needed because bans and bucket levels
+/// are replicated in counter windows, whose length is limited.
 const BAN_OR_REFILL_MAX: Duration = Duration::from_secs(31 * 24 * 60 * 60);
 /// The maximum wait in a queue. Clients and load balancers give up well before this.
 const QUEUE_WAIT_MAX: Duration = Duration::from_secs(300);

@@ -84,7 +84,7 @@ pub struct Rule {
     pub deny: Vec<Selector>,
     /// The name of a group of mutually exclusive rules. A request counts under the first rule of the group that applies to it.
     pub one_of: Option<String>,
-    /// For a tier, the name of the parent rule that it replaces for the clients that it applies to.
+    /// For a tier, the name of its parent rule. The tier replaces the parent rule for matching clients.
     pub overrides: Option<String>,
     /// The request attribute that the rule counts by.
     pub count_by: CountBy,
@@ -170,7 +170,7 @@ impl Rule {
         self.mode_in(mode) == SyncMode::Gossip && self.windows.iter().any(is_pool)
     }
 
-    /// Returns the key of the setting that `mode` cannot honor, and the reason.
+    /// If sync mode `mode` cannot enforce one of the rule's settings, returns that setting's configuration key and the reason.
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<(&'static str, &'static str)> {
         let mut limits = self.windows.iter();

@@ -10,10 +10,11 @@ use super::{LimitKind, Price, RuleError, WindowLimit};
 pub struct MicroDollars(pub u64);
 
 impl MicroDollars {
-    /// Replaces each amount in the text of a limit or a cost by its hits, so that `$200/month` becomes `200000000/month`.
+    /// Converts each dollar amount in `text`, a limit or a cost, into hits. For example, `$200/month` becomes
+    /// `200000000/month`.
     ///
     /// # Errors
-    /// An amount is invalid, or the text has one although its rule does not count money.
+    /// An amount is invalid, or `text` contains an amount although `counts_money` is false.
     pub fn to_hits(text: &str, counts_money: bool) -> Result<String, RuleError> {
         let mut parts = text.split('$');
         let mut converted = parts.next().unwrap_or_default().to_owned();

@@ -15,7 +15,8 @@ pub enum Algorithm {
     /// Each window starts at zero, as in Kong's `rate-limiting` plugin.
     #[default]
     Fixed,
-    /// The previous window still counts, weighted by the part of it that lies within one period before now.
+    /// The hits of the previous window still count, weighted by the fraction of that window that overlaps the period ending
+    /// now.
     Sliding,
 }
 
@@ -123,7 +124,8 @@ impl Rule {
         self.hits_with_route_cost(None, method, headers)
     }
 
-    /// Like [`Rule::hits_of`], on a route with the cost `route`. If the method has a cost too, the higher one applies.
+    /// Like [`Rule::hits_of`], but `route` is the cost that the request's route sets, if any. If both the route and the method
+    /// set a cost, the higher cost applies.
     #[doc(hidden)]
     #[must_use]
     pub fn hits_with_route_cost(&self, route: Option<Hits>, method: &Method, headers: &HeaderMap) -> Hits {

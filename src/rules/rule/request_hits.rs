@@ -57,7 +57,9 @@ impl RequestCostSources {
             .filter(|_| self.hides_response_header)
     }
 
-    /// Returns the cost of a request on arrival: `rule`, unless the method or the request header changes it, capped at `max`.
+    /// Returns the cost of a request on arrival, capped at `max`. The cost is `rule`, unless the method or the request header
+    /// changes it.
+    ///
     /// If the header has several values, the largest applies, because the upstream could read any of them. A value that is not
     /// a number costs `max`.
     #[must_use]
@@ -84,7 +86,8 @@ impl RequestCostSources {
         Some(self.by_request(rule, max, method, headers))
     }
 
-    /// Returns the actual cost, according to its response, of a request that was admitted for `hits`.
+    /// Returns the actual cost of a request, based on the response's `status` and `headers`. `hits` is the cost that was
+    /// charged on admission.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {
         let counts = self.statuses.is_empty()
@@ -116,7 +119,8 @@ fn parse_integer(text: &[u8]) -> Option<u64> {
 }
 
 impl StatusRange {
-    /// All statuses. Rules with `hits.usage` use this range, so that every response replaces its provisional charge.
+    /// The range of all statuses. Rules with `hits.usage` use it, so that the actual cost replaces the provisional charge for
+    /// every response.
     #[doc(hidden)]
     pub const ALL: Self = Self(100..=999);
 }
@@ -186,8 +190,8 @@ mod tests {
                 .get()
         };
         assert_eq!([of(Method::GET, &[]), of(Method::POST, &[])], [2, 5]);
-        // A client cannot make its request cheaper: not by a small number, not by one that the upstream may read and
-        // Weir cannot, and not by several.
+        // A client cannot lower the cost by sending a small number, a number that only the upstream can parse, or several
+        // values.
         let declared = ["1", "0", "7", " 7 ", "50", "51", "99999999999999999999999"];
         let costs = declared.map(|declared| of(Method::POST, &[declared]));
         assert_eq!(costs, [5, 5, 7, 7, 50, 50, 50]);

@@ -40,14 +40,14 @@ impl TokenCost {
     /// The maximum length of a model name that is compared and logged. Real names have up to about 70 bytes.
     pub const MODEL_NAME_BYTES_MAX: usize = 96;
 
-    /// Returns whether its hits are millionths of a dollar.
+    /// Returns whether one hit stands for a millionth of a dollar.
     #[must_use]
     pub fn is_money(&self) -> bool {
         matches!(self, Self::PricedByModel(_))
     }
 
-    /// Returns the hits for one request, given its tokens per model. Also returns the name of a model without its own price, if
-    /// any. The sum is rounded up once, so that no request with a price is free.
+    /// Returns the hits for one request, given its tokens per model in `parts`. Also returns the name of a model that has no
+    /// configured price, if any. The total cost is rounded up, so a nonzero cost is at least one hit.
     #[must_use]
     pub fn hits_and_unpriced_model<'p>(&self, parts: &'p [(String, LlmTokens)]) -> (u64, Option<&'p str>) {
         let (mut millionths, mut unpriced) = (0_u128, None);
@@ -72,8 +72,8 @@ pub fn is_model_match(pattern: &str, model: &str) -> bool {
         .map_or(pattern == model, |prefix| model.starts_with(prefix))
 }
 
-/// Returns the price for the longest configured prefix of `model`, or else the highest price for each kind of token. The flag
-/// is false if the price is only a fallback for this model.
+/// Returns the price of the longest configured prefix of `model`. If no prefix matches, returns the highest configured price
+/// for each kind of token. The returned flag is true if the price was configured for this model, and false if it is a fallback.
 fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
     let mut pattern = String::new();
     let mut splits = (0..=model.len())
@@ -151,7 +151,7 @@ mod tests {
             .0
     }
 
-    /// Prices are in thousandths of the currency.
+    /// Builds a `TokenCost` from the prices of `models`, which are given in thousandths of the currency.
     fn make_priced_cost(models: &[(&str, [u64; 4])]) -> TokenCost {
         let price = |[input, cache_read, cache_write, output]: [u64; 4]| Price {
             input,

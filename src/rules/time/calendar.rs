@@ -69,8 +69,8 @@ impl BillingPeriod {
         })
     }
 
-    /// Packs this into a [`Period`]. UTC days, months and years become their own variants, so that both spellings share
-    /// counters.
+    /// Packs this billing period into a [`Period`]. Days, months and years in UTC map to the plain `Period` variants, so that a
+    /// period shares its counters with the same period written without a zone.
     pub(super) fn pack(self) -> Period {
         match (self.unit, self.start_day_of_month, self.zone) {
             (Unit::Day, _, Zone::UTC) => Period::Day,
@@ -145,13 +145,15 @@ impl BillingPeriod {
 
     /// Returns the window that contains `at`. The calendar ends in the year 9999, and its last window is unbounded.
     pub(super) fn window_at(self, at: UnixMillis) -> Window {
-        // A few days before the end, so that the window's first day has a midnight in every zone.
+        // Clamp to three days before the end of the calendar, so that the window's first midnight is representable in every
+        // time zone.
         let latest = Timestamp::MAX.as_millisecond() - 3 * 86_400_000;
         let millis = i64::try_from(at.0).unwrap_or(latest).min(latest);
         let instant = Timestamp::from_millisecond(millis).expect("clamped to the calendar's range");
         let mut first = self.window_start_date(self.zone.rules().to_datetime(instant).date());
         let mut start = self.start_of_day(first).unwrap_or(UnixMillis(0));
-        // Usually one iteration. A clock that is set back across midnight shows a date whose window has already ended.
+        // This loop usually runs once. It repeats if local time was set back across midnight, because the window of the local
+        // date has then already ended.
         while let Some((next, end)) = self
             .next_window_start_date(first)
             .and_then(|next| Some((next, self.start_of_day(next)?)))
@@ -188,7 +190,8 @@ impl BillingPeriod {
         }
     }
 
-    /// The start day in the month of `date`, or that month's last day if it is too short.
+    /// Returns the date on which a billing month starts within the month of `date`. If that month is too short for the start
+    /// day, returns its last day.
     fn start_date_in_month(self, date: Date) -> Date {
         Date::new(date.year(), date.month(), self.start_day_of_month).unwrap_or_else(|_| date.last_of_month())
     }

@@ -24,14 +24,14 @@ impl UnixMillis {
         Self(self.0.saturating_sub(millis(duration)))
     }
 
-    /// Returns the time elapsed since `earlier`, or zero if that is later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is after `self`.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// Formats as RFC 3339, or as milliseconds after the year 9999, which jiff cannot represent.
+/// Formats the instant as RFC 3339. An instant after the year 9999, which jiff cannot represent, is formatted as milliseconds.
 impl fmt::Display for UnixMillis {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = i64::try_from(self.0).ok();

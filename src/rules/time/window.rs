@@ -27,11 +27,11 @@ pub enum Period {
     Month,
     /// A calendar year, UTC.
     Year,
-    /// Any other length in milliseconds, aligned to the Unix epoch. Made by [`Period::try_every`], so
-    /// that it never holds the length of a second, minute, hour or day.
+    /// A length in milliseconds, with windows aligned to the Unix epoch. [`Period::try_every`] creates this variant only for
+    /// lengths other than a second, minute, hour or day.
     ///
-    /// A value above [`Period::MAX`] is not a length but an opaque [billing period](Period::is_billing), valid only in this
-    /// process. Use [`Period::nominal`] for the length of any period, and its text to store it.
+    /// A value above [`Period::MAX`] is not a length. It is an opaque code for a [billing period](Period::is_billing), valid
+    /// only in this process. Use [`Period::nominal`] to get the length of any period. To store a period, use its text form.
     Every(NonZeroU64),
 }
 
@@ -60,13 +60,14 @@ const PERIODS_BY_UNIT_NAME: [(&str, Period); 6] = [
 ];
 
 impl Period {
-    /// The shortest window. Below it, the latency of gossip is a significant part of the window.
+    /// The shortest allowed window. In a shorter window, gossip latency would be a significant part of the window.
     pub const MIN: Duration = Duration::from_millis(100);
     /// Longest window: a leap year.
     pub const MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
-    /// Returns the period of `length`, or `None` unless that is a whole number of milliseconds from [`Period::MIN`] to
-    /// [`Period::MAX`]. The length of a second, minute, hour or day gives that unit, so that both spellings share counters.
+    /// Returns the period with the given `length`, or `None` if `length` is not a whole number of milliseconds from
+    /// [`Period::MIN`] to [`Period::MAX`]. A length of exactly one second, minute, hour or day returns that calendar unit, so
+    /// that `60s` and `minute` share counters.
     #[must_use]
     pub fn try_every(length: Duration) -> Option<Self> {
         if !(Self::MIN..=Self::MAX).contains(&length) || !length.subsec_nanos().is_multiple_of(1_000_000) {
@@ -98,8 +99,8 @@ impl Period {
         }
     }
 
-    /// Whether this is a week from Monday, or has a time zone or a start day. Such periods are made by parsing text, such as
-    /// `week`, `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`.
+    /// Returns whether this is a billing period: a week that starts on Monday, or a period with a time zone or a start day.
+    /// Billing periods are parsed from text such as `week`, `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`.
     #[must_use]
     pub fn is_billing(self) -> bool {
         BillingPeriod::unpack(self).is_some()
@@ -118,7 +119,8 @@ impl Period {
         BillingPeriod::unpack(self)?.zone_fingerprint()
     }
 
-    /// Returns the window of this period that precedes `window`. The first window after the epoch returns itself.
+    /// Returns the window of this period that precedes `window`. If `window` is the first one after the epoch, returns `window`
+    /// itself.
     #[must_use]
     pub fn window_before(self, window: Window) -> Window {
         self.window_at(UnixMillis(window.start.0.saturating_sub(1)))
@@ -194,8 +196,9 @@ impl fmt::Display for DurationText {
 impl FromStr for Period {
     type Err = RuleError;
 
-    /// Reads a calendar unit (`second` to `year`, or short for one: `s`, `min`, `h`) or a duration (`10s`, `1m30s`, `100ms`).
-    /// `day`, `week`, `month` and `year` take a time zone, and `month` a start day: `month-from-15@Europe/Berlin`.
+    /// Parses a calendar unit (`second` to `year`, or an abbreviation such as `s`, `min` or `h`) or a duration (`10s`, `1m30s`,
+    /// `100ms`). The units `day`, `week`, `month` and `year` accept a time zone. `month` also accepts a start day, as in
+    /// `month-from-15@Europe/Berlin`.
     fn from_str(text: &str) -> Result<Self, RuleError> {
         if BillingPeriod::has_zone_or_start_day(text) {
             return BillingPeriod::parse(text).map(BillingPeriod::pack);

@@ -33,7 +33,8 @@ static ZONES: LazyLock<Vec<ZoneEntry>> = LazyLock::new(|| {
     names.map(entry).collect()
 });
 
-/// The fingerprint starts at 2026-01-01 (in Unix seconds), so it ignores corrections to earlier history.
+/// The start of the time range that a zone's fingerprint covers: 2026-01-01, in Unix seconds. Corrections to a zone's earlier
+/// history do not change the fingerprint.
 const FINGERPRINT_START_UNIX_SECONDS: i64 = 1_767_225_600;
 /// The number of offset transitions in a fingerprint: fifty years of daylight saving time.
 const FINGERPRINT_TRANSITIONS_MAX: usize = 100;

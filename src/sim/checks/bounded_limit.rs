@@ -1,13 +1,12 @@
 //! Checks the guarantee of bounded mode at every admission: the hits that all nodes admitted for one key in one window never
-//! exceed its limit.
+//! exceed the limit.
 //!
-//! Only these windows are exempt (docs/internals/bounded.md, §3.3):
+//! A window is exempt if no node used bounded mode for it. If only some nodes used bounded mode, the window is exempt in these
+//! cases (docs/internals/bounded.md, §3.3):
 //!
-//! 1. No node used bounded mode for the window.
-//! 2. Only some nodes did, and the window started after a switch away from bounded mode, which some may learn of late.
-//! 3. Only some did, and it started no later than a switch to bounded mode took effect. Until then, others use the previous
-//!    mode.
-//! 4. Only some did, and the others started after the last switch, configured with another mode, and had not learned of it.
+//! - The window started after a switch away from bounded mode. Some nodes may learn of that switch late.
+//! - The window started no later than a switch to bounded mode took effect. Until then, nodes may use the previous mode.
+//! - The remaining nodes started after the last switch, were configured with another mode, and had not learned of the switch.
 
 use std::collections::BTreeMap;
 

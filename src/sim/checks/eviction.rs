@@ -1,16 +1,16 @@
-//! The invariants of a node's counter table, including eviction, which are checked after every event.
+//! The invariants of a node's counter table, which are checked after every event.
 //!
-//! In a full table a new row replaces another, and inherits at most the highest total of its group (rule and window) that this
-//! node has evicted.
+//! In a full table, a new row evicts another row and can inherit a count. The inherited count is at most the highest total that
+//! this node has evicted for the same rule and window.
 //!
-//! 1. No node counts more for a replica than that replica admitted. Only in local mode is the inherited count part of the local
-//!    count.
+//! 1. No node counts more hits for a replica than that replica admitted. Only in local mode is the inherited count part of the
+//!    local count.
 //!
-//! Until the window ends on the node's clock:
+//! These invariants hold until the window ends on the node's clock:
 //!
-//! 2. The cached sum of the peers is at most their counts plus the inherited one.
-//! 3. The total never falls, even if the row is evicted and created again.
-//! 4. A row that its owner has never evicted counts at least its published count.
+//! 2. The cached sum of the peers' counts is at most their actual sum plus the inherited count.
+//! 3. A row's total never decreases, even if the row is evicted and created again.
+//! 4. If a row's owner has never evicted the row, the row's count is at least the published count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -154,7 +154,7 @@ impl CounterTableChecker {
         Ok(())
     }
 
-    /// Returns whether any node has evicted `row`. That node then relays the row's log positions as empty.
+    /// Returns whether any node has evicted `row`. Such a node relays the row's log entries as empty entries.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
         let mut histories = self.histories.values();
         histories.any(|history| history.evicted_or_rejected_rows.contains(row))
@@ -253,8 +253,8 @@ fn group_key(row: &RowKey) -> RuleWindowKey {
 /// The number of log slots that may be retained regardless of the number of rows (see `VersionLog`).
 const LOG_SLOTS_MIN: usize = 1_024;
 
-/// Checks that the sizes in `kept` are proportional to a table of `capacity` rows, to `replicas` live or recently stopped
-/// nodes, and to the `forged` replicas that peers have invented.
+/// Checks that a node's state sizes (`kept`) are within bounds. The bounds grow with the table's `capacity` in rows, the number
+/// of live or recently stopped `replicas`, and the number of `forged` replicas.
 pub(crate) fn check_memory(
     kept: &StateSizes,
     capacity: usize,

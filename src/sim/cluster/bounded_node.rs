@@ -65,7 +65,8 @@ pub(crate) struct BoundedNode {
 }
 
 impl BoundedNode {
-    /// Starts bounded mode for `me`, which is configured with `mode`. New rows start with the shares that its escrow takes.
+    /// Starts bounded mode for the replica `me`, whose configured sync mode is `mode`. New rows get their initial tokens from
+    /// the shares that the node's escrow takes.
     pub(crate) fn start(
         me: ReplicaId,
         address: SocketAddr,

@@ -11,8 +11,8 @@ pub(crate) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 /// The size of the receive buffer: twice the default of `net.core.rmem_max` on Linux.
 const RECV_BUFFER_BYTES: usize = 416 << 10;
 
-/// The most CPU time that a socket's backlog may cost. A scenario with few, expensive datagrams then has the delays of real
-/// load.
+/// The maximum CPU time needed to process the datagrams queued in a socket. With this cap, a scenario with a few expensive
+/// datagrams has the same delays as a node under real load.
 const BACKLOG_CPU_TIME_MAX: Duration = Duration::from_millis(130);
 
 /// The fixed CPU cost of receiving or sending a datagram, as a number of extra bytes.
@@ -25,11 +25,12 @@ pub(crate) const FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(crate) struct Cpu {
     pub(crate) time_per_byte: Duration,
-    /// The CPU time per byte of datagrams that arrive or leave during `throttle`.
+    /// The CPU time per byte of datagrams that arrive or leave during `throttle_interval`.
     pub(crate) throttled_time_per_byte: Duration,
     /// The interval in which the process does not run at all.
     pub(crate) stall_interval: Range<Duration>,
-    /// Whether the first iteration after the stall skips the socket, as when the runtime has not polled it yet.
+    /// Whether the first loop iteration after the stall runs its timers without reading the socket. This simulates an async
+    /// runtime that has not polled the socket yet.
     pub(crate) runs_timers_before_socket: bool,
     /// The interval in which the process runs only for `quota` in each period.
     pub(crate) throttle_interval: Range<Duration>,
@@ -44,7 +45,7 @@ pub(crate) struct Cpu {
 }
 
 impl Cpu {
-    /// Returns the first time from `at` on at which the process runs.
+    /// Returns the earliest time at or after `at` when the process is running.
     pub(crate) fn next_run_time(&self, at: Duration) -> Duration {
         let at = if self.stall_interval.contains(&at) {
             self.stall_interval.end
@@ -62,7 +63,7 @@ impl Cpu {
         (self.stall_interval.start + FAILURE_TIMEOUT..self.stall_interval.end).contains(&at)
     }
 
-    /// Puts a datagram into the socket. Returns false if that is full.
+    /// Queues a datagram in the socket's receive buffer. Returns false if the buffer is full.
     pub(crate) fn try_enqueue_datagram(&mut self, frame: Vec<u8>, now: Duration) -> bool {
         let has_room = self.unread_bytes < RECV_BUFFER_BYTES
             && self.processing_time(0, self.unread_bytes, now) < BACKLOG_CPU_TIME_MAX;
@@ -84,7 +85,7 @@ impl Cpu {
         ))
     }
 
-    /// Returns when work of `cost` ends if it starts `at`.
+    /// Returns the completion time of work that starts at `at` and needs `cost` of CPU time.
     pub(crate) fn finish_time(&self, mut at: Duration, mut cost: Duration) -> Duration {
         while !cost.is_zero() {
             at = self.next_run_time(at);

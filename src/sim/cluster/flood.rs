@@ -27,7 +27,7 @@ pub enum FloodKind {
     Counts,
     /// Random keys in the logs of replicas that do not exist.
     Logs,
-    /// Random keys in rows adopted from replicas that do not exist.
+    /// Random keys, in rows that the sender claims to have adopted from nonexistent replicas.
     Subjects,
 }
 

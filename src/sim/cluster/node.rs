@@ -66,7 +66,7 @@ pub(crate) struct Node {
     pub(crate) bounded: Option<BoundedNode>,
     started_at: Duration,
     wall_clock_origin: UnixMillis,
-    /// The time of the pending wake-up, which prevents scheduling later ones.
+    /// The time of the node's next scheduled wake-up. While it is set, only an earlier wake-up can be scheduled.
     pub(crate) wake_at: Option<Duration>,
 }
 
@@ -173,8 +173,8 @@ impl Node {
         self.started_at
     }
 
-    /// Returns the first virtual time from `earliest` on at which the node's wall clock has reached `wall`, or `None` if it
-    /// never does.
+    /// Returns the first virtual time, at or after `earliest`, when the node's wall clock has reached `wall`. Returns `None` if
+    /// the clock never reaches `wall`.
     pub(crate) fn virtual_time_of_wall(&self, wall: UnixMillis, earliest: Duration) -> Option<Duration> {
         if self.now(earliest).wall >= wall {
             return Some(earliest);
@@ -201,7 +201,7 @@ impl Node {
         kept.0
     }
 
-    /// Returns the number of rows that the node evicted, and of peers' rows that it rejected.
+    /// Returns two counts: the rows that the node evicted, and the rows from peers that it rejected.
     pub(crate) fn evicted_and_rejected_rows(&self) -> (u64, u64) {
         let evicted = self.limiter.counters().stats().evicted;
         (evicted, self.replication.stats().rows_refused)

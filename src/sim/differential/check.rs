@@ -9,7 +9,8 @@ use super::model::{LimitModel, LimitType, PICK_END, PICK_START, PickTime, Reques
 use super::run::{Reply, ReplyKind, RunResult};
 use super::scenario::{DENIALS_PER_BAN, FaultClass, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 
-/// The longest time for which a client may be denied early, and for which the effects of a fault may outlast it.
+/// The longest time for which a client may be denied too early. It is also the longest time that a fault's effects may persist
+/// after the fault ends.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// The longest round trip on a local network.
 const LAN_ROUND_TRIP: Duration = Duration::from_millis(1);
@@ -19,7 +20,8 @@ const EPSILON: f64 = 1e-6;
 /// The first violation of each kind.
 pub(super) type Violations = BTreeMap<&'static str, String>;
 
-/// Measures how much some runs differ from a single node. These numbers show the benefit of a special case in the code.
+/// Statistics of how much a set of cluster runs differs from a single node. Use them to measure whether a special case in the
+/// limiter improves accuracy.
 #[derive(Default)]
 pub(super) struct AccuracyStats {
     /// The sum and the maximum of each run's largest over-admission, as a fraction of the limit.
@@ -40,7 +42,7 @@ struct Checker<'a> {
     /// The interval that the fault affects; empty without a fault.
     fault_interval: Range<Duration>,
     violations: Violations,
-    /// The first decision that would be a violation without a fault.
+    /// The first decision that violated a guarantee but was excused because of the injected fault.
     first_excused_violation: Option<String>,
     over_admission_ratio_max: f64,
     stats: &'a mut AccuracyStats,
@@ -162,7 +164,7 @@ impl Checker<'_> {
         usage
     }
 
-    /// Returns whether the fault can have hidden the `earlier` request from the node that sent `reply`.
+    /// Returns whether the fault may have prevented the node that sent `reply` from learning of the `earlier` request.
     fn is_hidden_by_fault(&self, rule: &Rule, earlier: &Reply, reply: &Reply, has_met_fault: bool) -> bool {
         // The holds of a crashed node are refunded.
         let is_unsent =
@@ -207,7 +209,7 @@ impl Checker<'_> {
         };
         let is_older = replies[0].request.at < self.fault_interval.end;
         for (index, (reply, request)) in admitted.iter().enumerate() {
-            // A bucket does not repay an excess.
+            // A bucket does not make up for over-admission later, so a fault can also affect requests that follow it.
             let has_met_fault =
                 self.overlaps_fault(reply) || is_bucket && is_older && reply.at >= self.fault_interval.start;
             let (earlier, size) = (&admitted[..index], model.largest_limit_size(request));
@@ -249,8 +251,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Returns the latest time at which a bucket can charge a request again. That can happen if the request is in transit when
-    /// an arbiter changes, or on a faulty node.
+    /// Returns the latest time at which a token bucket may charge the request of `reply` a second time. A double charge is
+    /// possible if the request is on a faulty node, or has not been replicated yet when an arbiter changes.
     fn latest_double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
         let fault = self
@@ -270,7 +272,8 @@ impl Checker<'_> {
         let model = self.scenario.limit_model(index, reply.request.client);
         let others = others.filter(|other| !std::ptr::eq(*other, reply)).map(|other| {
             let mut usage = self.usage(index, other);
-            // A request waits for the holds of failed logins, unless a fault delays their end.
+            // Under a failed-login rule, a request waits until other requests release their holds, so only their final cost
+            // counts. The exception is a release that the fault delays.
             let ends_in_time = usage.replicated_at < self.fault_interval.end;
             if self.scenario.rules[index].hit_source == HitSource::Failures && ends_in_time {
                 usage.provisional_hits = usage.cost;
@@ -323,7 +326,7 @@ impl Checker<'_> {
         };
         let denials = replies.iter().filter(|reply| reply.kind == ReplyKind::Denied(0));
         let (denials, replication) = (Vec::from_iter(denials), self.scenario.replication_delay());
-        // Simultaneous denials on several nodes do not know of each other.
+        // Nodes that deny requests at the same time do not yet know of each other's denials, so the ban can start late.
         let earliest = denials.get(DENIALS_PER_BAN - 1);
         let latest = earliest.and_then(|_| {
             let known_at = denials[DENIALS_PER_BAN - 2].at + replication;
@@ -388,7 +391,7 @@ impl Checker<'_> {
                 let under = |index: usize, at| {
                     let rule = &scenario.rules[index];
                     let mut usage = reply.request.usage(rule, at);
-                    // A hold that the refill has paid for returns nothing.
+                    // Releasing a hold refunds nothing if the bucket has already refilled the held tokens.
                     if matches!(rule.limit.kind, LimitType::Bucket(_)) && rule.limit.period <= SECOND {
                         usage.cost = usage.cost.max(usage.provisional_hits);
                     }

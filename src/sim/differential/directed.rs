@@ -10,7 +10,7 @@ use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 const SITUATION_STARTS_AT: Duration = Duration::from_secs(7);
 
 impl Scenario {
-    /// Returns three nodes 10 ms apart, of which the `affected` ones have a fault of five seconds.
+    /// Returns a scenario with three nodes that are 10 ms apart. The `affected` nodes have a fault that lasts five seconds.
     fn three_nodes(situation: Situation, affected: &[usize], kind: LimitType, size: u64) -> Self {
         let period = 3_600 * SECOND;
         let limit = Limit { kind, size, period };
@@ -63,7 +63,7 @@ fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
     scenario.situation_interval.end = SITUATION_STARTS_AT + 2 * SECOND;
     for client in 0..4 {
         scenario.add_burst(client.into(), 0, SITUATION_STARTS_AT - (client + 1) * 5 * MS);
-        // Half of the burst needs no recall.
+        // Keep only half of the burst, which can be admitted without recalling a lease.
         scenario.arrivals.truncate(scenario.arrivals.len() - 20);
         scenario.add_burst(client.into(), 1, SITUATION_STARTS_AT + SECOND);
     }

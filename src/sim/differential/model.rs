@@ -50,9 +50,10 @@ pub(super) struct LimitModel {
     pub(super) limit_change: Option<(Range<Duration>, Limit)>,
     /// The interval in which the nodes learn of a reset.
     pub(super) reset_interval: Option<Range<Duration>>,
-    /// The time that a count needs to reach all nodes. A bucket can charge a request that late.
+    /// The time that a count needs to reach all nodes. A token bucket may charge a request up to this long after its admission.
     pub(super) replication_delay: Duration,
-    /// The allowance for tokens in transit, as a refill time. These tokens come in addition to the burst.
+    /// The tolerance for tokens in transit between nodes. The tokens that the bucket refills in this time are allowed in
+    /// addition to the burst.
     pub(super) refill_slack: Duration,
 }
 
@@ -100,8 +101,8 @@ impl LimitModel {
         one.size.min(other.size) as f64
     }
 
-    /// Returns two amounts of tokens gained during `span`: with a rate change applied at the start of its interval, and at the
-    /// end.
+    /// Returns two possible numbers of tokens refilled during `span`. One assumes that a rate change applies at the start of
+    /// the change's interval, and the other that it applies at the end.
     fn possible_refills(&self, span: Range<Duration>) -> [f64; 2] {
         let (during, after) = self.limit_change.clone().unwrap_or((span.clone(), self.limit));
         [during.start, during.end].map(|at| {
@@ -110,8 +111,8 @@ impl LimitModel {
         })
     }
 
-    /// Returns the lowest possible usage once `request` is admitted after the `earlier` ones. In a sliding window, the previous
-    /// window can weigh `discount` hits less.
+    /// Returns the lowest possible usage of the limit after the `earlier` requests and `request` are admitted. For a sliding
+    /// window, up to `discount` hits are subtracted from the weighted count of the previous window.
     pub(super) fn min_usage(
         &self,
         earlier: impl Iterator<Item = RequestUsage>,
@@ -277,8 +278,8 @@ impl LimitModel {
     }
 }
 
-/// Returns the tokens missing from a bucket: the maximum, over all start times, of the tokens `taken` minus the `refill` since
-/// then.
+/// Returns the number of tokens missing from a bucket. For each possible start time, it subtracts the `refill` since that time
+/// from the tokens `taken` since that time. The result is the largest difference.
 fn max_token_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
     let mut taken = Vec::from_iter(taken);
     taken.sort_by_key(|(at, _)| *at);
@@ -330,7 +331,7 @@ impl ReferenceLimiter {
                 return Some(now);
             }
             now += Duration::from_millis(2);
-            // A queue denies the requests that only a future event would admit.
+            // A queue denies a request that could be admitted only after a future reset or limit change.
             let mut events = self
                 .limits
                 .iter()

@@ -357,7 +357,7 @@ impl<'s> Runner<'s> {
         self.run_rollout_steps();
     }
 
-    /// Injects a `fault` that membership notices only by the silence of a node.
+    /// Injects a `fault` that membership can detect only because a node stops responding.
     fn inject_silent_fault(&mut self, fault: &Fault) {
         self.world.config.detection = (FAILURE_TIMEOUT, FAILURE_TIMEOUT + DETECTION_DELAY.1);
         self.world.inject(fault);

@@ -17,7 +17,8 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const CLUSTER_FORMED_AT: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
-/// The time for which a node reuses an arbiter's last reply to deny requests. Meanwhile it can miss a reset or a limit change.
+/// The time for which a node keeps denying requests based on the arbiter's last reply. During this time, the node can miss a
+/// reset or a limit change.
 const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// The number of denials that trigger a ban.
 pub(super) const DENIALS_PER_BAN: usize = 5;
@@ -223,7 +224,7 @@ impl Scenario {
         let is_changed =
             self.situation == Situation::LimitChange && index == 0 && (self.limit_change.1 || is_even);
         let is_reset = self.situation == Situation::ClientReset && is_even && !rule.is_shared_by_clients;
-        // Queued requests catch up on 50 ms of the rate.
+        // With a queue, the limiter may admit an extra 50 ms worth of refill to catch up.
         let catch_up = rule.queue_wait.map_or(MS, |_| 50 * MS);
         LimitModel {
             limit: rule.limit,
@@ -313,7 +314,7 @@ impl Scenario {
             let requests = pick(rng, &[size / hits_max as usize, 2 * size + 2]);
             self.arrivals.extend(burst.burst(rng, at, requests));
         }
-        // These use a part of their limit before the event, on one node or on all, and return later.
+        // These clients use part of their limit before the event, on one node or on all nodes, and return later.
         for first_nodes in [vec![self.affected_nodes[0]], nodes.clone()] {
             let returning = client(rng, long);
             let at = start - rng.random_range(0..600) * MS;
@@ -355,7 +356,7 @@ impl Scenario {
         self.arrivals.sort_by_key(|arrival| arrival.at);
     }
 
-    /// Adds a limit for all clients together, twice as large as they need on a single node.
+    /// Adds a rule that counts all clients together. Its limit is twice their peak combined usage on a single node.
     fn add_shared_rule(&mut self, rng: &mut SmallRng) {
         let mut admitted = Vec::new();
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
@@ -398,7 +399,7 @@ struct Client {
 }
 
 impl Client {
-    /// Returns this many `requests`, at once or within a few milliseconds.
+    /// Returns a burst of `requests` arrivals, which are simultaneous or within a few milliseconds of each other.
     fn burst(&self, rng: &mut SmallRng, at: Duration, requests: usize) -> Vec<Arrival> {
         let spread = pick(rng, &[0, 1, 10]) * MS;
         let request = |_| {

@@ -37,7 +37,7 @@ const STORED_PEER_ROWS_MAX: u64 = 60_000_000;
 /// The time before the traffic starts, in which the nodes discover each other.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The warm-up for buckets and concurrency limits, which also need a stable arbiter.
+/// The warm-up time for token buckets and concurrency limits. It is longer because these limits also need a stable arbiter.
 const WINDOWLESS_WARM_UP: Duration = Duration::from_secs(6);
 
 /// The default duration for limits without windows.
@@ -103,13 +103,14 @@ pub struct SimulationPlan {
     pub pattern: TrafficPattern,
     /// The number of clients; `None` for a default that suits the pattern and fits in memory.
     pub clients: Option<u32>,
-    /// The one-way delay. Exponential jitter with a tenth of it as the mean is added.
+    /// The one-way network delay. Each datagram also gets exponentially distributed jitter, whose mean is a tenth of this
+    /// delay.
     pub delay: Duration,
     /// Share of datagrams lost, 0 to below 1.
     pub loss: f64,
     /// The sync mode.
     pub mode: SyncMode,
-    /// The duration of the traffic, which starts with a window; `None` for one window, at most a minute.
+    /// The duration of the traffic, which begins at the start of a window. `None` means one window, but at most a minute.
     pub duration: Option<Duration>,
     /// The seed for all random choices.
     pub seed: u64,
@@ -185,7 +186,8 @@ impl SimulationPlan {
     /// Runs the plan. Under a concurrency limit, each admitted request takes `upstream_delay`, by default 500 ms.
     ///
     /// # Errors
-    /// A [`PlanError`], or the limit cannot be simulated in this mode or with an `upstream_delay`.
+    /// Returns a [`PlanError`] if the plan fails. Also fails if the limit cannot be simulated in this sync mode, or does not
+    /// support `upstream_delay`.
     pub fn run_with(&self, upstream_delay: Option<Duration>) -> anyhow::Result<PlanOutcome> {
         self.check(upstream_delay)?;
         Ok(self.simulate(upstream_delay.unwrap_or(UPSTREAM_DELAY))?)
@@ -446,7 +448,7 @@ struct RequestGenerator {
     requests_per_second: f64,
     node_count: usize,
     pattern: TrafficPattern,
-    /// The share of requests that come from this client or one before it.
+    /// The cumulative distribution of requests over clients: entry `i` is the fraction of requests from clients 0 to `i`.
     client_cdf: Vec<f64>,
     elapsed_seconds: f64,
 }

@@ -28,13 +28,14 @@ pub struct PlanReport {
     pub admitted: u64,
     /// The ratio of `admitted` to the number of requests that a single exact limiter would admit.
     pub ratio: f64,
-    /// The most hits admitted for one client in one window, divided by the limit. Without windows, the highest `ratio` of a
-    /// client.
+    /// The most hits admitted for one client in one window, divided by the limit. For a limit without windows, this is the
+    /// highest `ratio` of any single client.
     pub worst_ratio: f64,
-    /// The time from an admission within the last tenth of its limit until every node knew of it; `None` if no client got that
-    /// close, or nodes count independently.
+    /// The time until every node knew of an admission. Only admissions in the last tenth of a client's limit are measured.
+    /// `None` if no client got that close to its limit, or if nodes count independently.
     pub convergence_ms: Option<ConvergencePercentiles>,
-    /// The encrypted UDP payload that a node sent for its counters during the traffic, excluding membership gossip.
+    /// The bytes per second that each node sent to replicate counters during the traffic. This is encrypted UDP payload, and
+    /// excludes membership gossip.
     pub bytes_per_node_per_second: f64,
     /// The datagrams that a node sent for its counters during the traffic.
     pub datagrams_per_node_per_second: f64,
@@ -68,7 +69,7 @@ pub struct WaitStats {
     pub admitted_share: f64,
     /// The median wait of admitted requests that waited, in milliseconds; `None` if none did.
     pub p50_ms: Option<f64>,
-    /// The 99th percentile of the same waits, in milliseconds.
+    /// The 99th percentile wait of admitted requests that waited, in milliseconds.
     pub p99_ms: Option<f64>,
     /// Requests that were denied after they had waited.
     pub denied: u64,

@@ -27,7 +27,7 @@ pub struct WaitReport {
     pub denied: u64,
     /// Requests denied after waiting, because no node had tokens left.
     pub exhausted: u64,
-    /// Requests denied at their deadline, or decided then without a lease.
+    /// Requests that reached their wait deadline, and were then denied or decided without a lease.
     pub timed_out: u64,
     /// Requests denied because the queue was full.
     pub turned_away: u64,

@@ -6,7 +6,7 @@ use weir_core::KeyHash;
 use weir_core::decide::Reservation;
 use weir_core::lease::Permit;
 
-/// The exchanges in flight that have concurrency slots or holds.
+/// The admitted requests in flight that occupy concurrency slots or have provisional charges (holds).
 #[derive(Default)]
 pub(crate) struct ActiveExchanges {
     pub(crate) by_id: BTreeMap<u64, ActiveExchange>,

@@ -64,7 +64,7 @@ impl RequestTracker {
         self.last_waiter_id
     }
 
-    /// Returns whether requests wait at `node`, or have its slots or holds.
+    /// Returns whether `node` has waiting requests, or in-flight requests with concurrency slots or holds.
     #[cfg(test)]
     pub(crate) fn has_requests(&self, node: usize) -> bool {
         self.waiters.values().any(|waiter| waiter.node == node) || self.exchanges.has_requests(node)

@@ -130,7 +130,7 @@ impl GossipSchedule {
         self.requests = random_requests(rng, self.heals_at, clients, count);
     }
 
-    /// Adds rolling restarts, some of them simultaneous, with logs that do not fit into one reply to a digest.
+    /// Adds rolling restarts, some of them simultaneous. The replication logs are too large for a single reply to a digest.
     fn add_restarts(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 16_384;
         let clients = rng.random_range(1_000..=3_000);

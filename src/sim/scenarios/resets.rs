@@ -1,11 +1,12 @@
-//! Resets of clients' usage, checked by a separate oracle.
+//! Simulates resets of clients' usage, and checks them with a separate oracle.
 //!
-//! The oracle records each client's resets, and how many of them the admitting node knew of for each request. Despite loss,
-//! partitions, restarts and replays:
+//! The oracle records each client's resets. For each request, it also records how many resets the admitting node knew of. These
+//! invariants must hold despite loss, partitions, restarts and replays:
 //!
-//! 1. A decision counts only hits admitted by nodes that knew of as many resets. Older hits never count again.
-//! 2. Once the network heals, all nodes know of the same resets, including those made on every live node.
-//! 3. They then count exactly the hits admitted since the last reset, except those lost with a stopped node.
+//! 1. A decision counts a hit only if the admitting node knew of as many resets as the deciding node does. Hits from before a
+//!    reset never count again.
+//! 2. Once the network heals, all nodes know of the same resets, including every reset made on a live node.
+//! 3. All nodes then count exactly the hits admitted since the last reset, except hits lost with a stopped node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +41,7 @@ pub struct ResetReport {
 /// The admissions and resets of one client.
 #[derive(Debug, Default)]
 struct ClientHistory {
-    /// The admitted hits, by the number of resets that the node knew of, and by admitting replica.
+    /// The admitted hits, keyed first by the number of resets that the admitting node knew of, and then by its replica ID.
     hits_by_reset_and_replica: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
     /// The number of resets, by the replica that made them.
     reset_count_by_replica: BTreeMap<ReplicaId, u64>,
@@ -189,7 +190,7 @@ impl ResetRun {
         (self.world.rule(0).id(Period::Day), window)
     }
 
-    /// Checks that `node` counts no more hits for `client` than were admitted since the resets that it knows of.
+    /// Checks that the count of `client` on `node` does not exceed the hits admitted since the last reset known to that node.
     fn check_client(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
         let at = self.world.node(node);
         let known = known_reset_count(at, self.rule_and_window(), client);

@@ -161,7 +161,7 @@ fn every_algorithm_keeps_serving_in_a_partition_and_returns_to_its_rate() {
         };
         assert_eq!(run.offered, runs[0][0].offered);
         assert!((17.0..=21.0).contains(&rate(25, 40)), "{case}");
-        // At most the limit on each side.
+        // Each side of the partition admits at most the limit.
         assert!((17.0..=42.0).contains(&rate(45, 60)), "{case}");
         assert!((17.0..=21.0).contains(&rate(70, 80)), "{case}");
     }

@@ -118,7 +118,7 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
 fn find_violation(sabotage: InjectedBug) -> Option<(u64, String)> {
     (0..env_number_or("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
         let mut schedule = BoundedSchedule::random(seed);
-        // That less than the limit is admitted when rules are broken is not what is looked for.
+        // Skip the check that the whole limit is admitted. This search looks only for over-admission.
         schedule.overflows = true;
         if let Some(bounded) = &mut schedule.world.bounded {
             bounded.sabotage = Some(sabotage);
@@ -146,7 +146,7 @@ fn the_checks_detect_each_kind_of_sabotage() {
 
 #[test]
 fn a_burst_that_needs_token_transfers_spends_the_limit() {
-    // Grants cross each other on their way, and rights that were given are nobody's admission.
+    // In these cases, nodes grant tokens to each other at the same time. Granted tokens must not count as admitted hits.
     for (nodes, limit, hits) in [
         (2, 2, 2),
         (5, 2, 2),

@@ -99,7 +99,7 @@ impl Cluster {
         self.world.oracle.total - before
     }
 
-    /// Returns the hits that all rows have admitted.
+    /// Returns the total of the admitted hits over all rows.
     fn admitted_hits(&self) -> u64 {
         self.world
             .oracle
@@ -251,7 +251,7 @@ fn requests_that_each_hold_a_lease_that_another_lacks_are_served_in_turn() {
 
 #[test]
 fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
-    // With one node fewer, the limit reaches the node count.
+    // After one of the 8 nodes leaves, the limit of 7 equals the node count, so implicit leases begin.
     let mut cluster = Cluster::new(8, 7, 2 * MS);
     assert_eq!(cluster.send_burst(&[1], build_charge(0, 1, 1), 5, 50 * MS), 5);
     cluster.world.inject(&Fault::Leave { node: 7 });
@@ -305,7 +305,7 @@ fn after_a_long_stall_a_node_waits_until_all_peers_answer() {
     let mut cluster = Cluster::new(3, 12, 40 * MS);
     let (node, lasts) = (0, 2_000 * MS);
     cluster.world.inject(&Fault::Pause { node, lasts });
-    // As if the next arbiter considered it dead for another second.
+    // Cut the link to simulate that the next arbiter considers the paused node dead for another second.
     cluster.world.network.cut(1, node, true);
     cluster.run_for(lasts);
     for step in 1..=100 {
@@ -328,7 +328,7 @@ fn after_a_long_stall_a_node_waits_until_all_peers_answer() {
 #[test]
 fn the_grants_that_a_lagging_node_has_yet_to_read_go_to_no_other_node() {
     let mut cluster = Cluster::new(3, 40, 40 * MS);
-    // A departing node states that it lags.
+    // A node that is leaving reports its health as lagging.
     cluster.world.inject(&Fault::Leave { node: 2 });
     cluster.run_for(100 * MS);
     for node in [2, 0] {
@@ -419,7 +419,7 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
             costs.push(cluster.world.datagrams_sent() - before);
         }
         costs.sort_unstable();
-        // Some coincide with a digest or a probe.
+        // Use the median, because some measurements also include a digest or a probe.
         assert!(costs[nodes / 2] <= 2 + (nodes as u64 - 1), "{costs:?}");
         assert!(
             cluster.wait_percentile_round_trips(100) < 1.1,
@@ -442,7 +442,7 @@ fn a_flood_of_new_clients_shares_datagrams() {
         cluster.run_for(MS / 20);
     }
     cluster.run_until_decided();
-    // The counts are late, and the limit still holds.
+    // The limit must hold even though the counts are replicated late.
     assert_eq!(
         cluster.send_burst(
             &cluster.all_nodes(),
@@ -624,7 +624,7 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
             ..world_config(6, rules, 4 * MS)
         };
         let mut cluster = Cluster::with_config(config, WaitLimits::CAP, seed);
-        // Each side declares the other dead, so its nodes return as members.
+        // Each side declares the other side dead, so the nodes rejoin the membership when the partition ends.
         cluster.world.inject(&Fault::Partition {
             side: Vec::from_iter((0..6).filter(|node| (seed / 2 + 1) >> node & 1 == 1)),
             one_way: false,

@@ -99,7 +99,7 @@ impl Cluster {
         self.world.node(node).limiter.counters().losses().total(loss)
     }
 
-    /// Adds a node, and returns it once it has caught up. Until then, it calls `meanwhile` to advance the cluster.
+    /// Adds a node, and returns its index once it has caught up. Calls `meanwhile` to advance the cluster while waiting.
     fn join_and_catch_up(&mut self, meanwhile: impl Fn(&mut Self, usize)) -> usize {
         self.world.inject(&Fault::Join);
         let (node, deadline) = (self.world.nodes.len() - 1, self.world.now() + 60 * SECOND);

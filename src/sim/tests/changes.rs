@@ -14,7 +14,8 @@ use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::Request;
 
-/// Rates so low that no bucket gains a token during a test. They need registers of three different lengths.
+/// Hourly refill rates that are so low that no bucket gains a token during a test. The rates are chosen so that the registers
+/// that replicate the bucket level have three different lengths.
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];
 const PERIODS: [(&str, u64); 3] = [("hour", 1), ("2h", 2), ("day", 24)];
 const CLIENTS: usize = 4;
@@ -195,7 +196,7 @@ fn an_idle_client_causes_no_recalls_after_its_burst_has_shrunk() {
         let health = arbiter.replication.lease_health(arbiter.now(cluster.world.now()));
         health.recalls
     };
-    // Without a new limit of the rule, the client's own limit expires.
+    // In the `None` case, the rule's limit stays the same, and a per-client limit expires instead.
     for next in [Some("60/minute burst 6"), Some("1/second burst 6"), None] {
         let first = if next.is_some() { 60 } else { 6 };
         let mut cluster = Cluster::new((3, 1), &[&format!("60/minute burst {first}")]);
@@ -222,7 +223,7 @@ fn an_idle_client_causes_no_recalls_after_its_burst_has_shrunk() {
 #[test]
 fn a_changed_bucket_keeps_its_level_and_its_queue() {
     for size in [(1, 0), (3, 1), (10, 40)] {
-        // The same register, a register of another length, and other units.
+        // The new rates cover three cases: the same register, a register of another length, and different units.
         for after in ["9/hour", "5/hour", "30/hour", "240/day", "1/6m"] {
             let mut cluster = Cluster::new(size, &["10/hour burst 10"]);
             assert_eq!(cluster.send_burst(7, 1, Duration::ZERO), 7);

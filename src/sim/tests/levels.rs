@@ -121,7 +121,7 @@ fn a_new_arbiter_knows_the_tokens_that_were_just_spent() {
 
 #[test]
 fn a_new_arbiter_charges_unreported_tokens_once() {
-    // After a crash, it polls their holder before that has noticed.
+    // In the crash case, the new arbiter polls the node that holds the tokens before that node has noticed the crash.
     for fault in [Fault::Leave { node: 0 }, Fault::Crash { node: 0 }] {
         let mut cluster = Cluster::new((3, 1), &["10/hour burst 60"]);
         let is_crash = matches!(fault, Fault::Crash { .. });

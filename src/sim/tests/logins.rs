@@ -1,4 +1,4 @@
-//! Token buckets that count failed logins: requests wait for the tokens that others hold.
+//! Tests token buckets that count failed logins. A request waits while other requests in flight hold the remaining tokens.
 
 use std::time::Duration;
 

@@ -13,7 +13,8 @@ mod schedules;
 mod sliding;
 mod time;
 
-/// Returns the number of seeds to run: `all` with `WEIR_ALL_SEEDS`, as in `.ci/run`, and a tenth of them otherwise.
+/// Returns the number of seeds to run. This is `all` if `WEIR_ALL_SEEDS` is set, as in `.ci/run`, and a tenth of `all`
+/// otherwise.
 pub(crate) fn seed_count(all: u64) -> u64 {
     match std::env::var_os("WEIR_ALL_SEEDS") {
         Some(_) => all,

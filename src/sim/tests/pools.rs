@@ -349,7 +349,7 @@ fn a_worker_that_moves_to_another_node_during_a_recall_counts_once() {
 
 #[test]
 fn a_node_that_leaves_gives_the_others_no_slots_that_are_in_use() {
-    // With one node fewer, the limit reaches the node count. The nodes learn that at different times.
+    // After one of the 6 nodes leaves, the limit of 5 equals the node count. The nodes learn of the leave at different times.
     for seed in 0..8 {
         let mut cluster = Cluster::with_rule((6, 1), build_rule(&["5 concurrent"]), 0.0, seed);
         (0..5).for_each(|_| cluster.send_request(0, 1, 600 * SECOND));
@@ -408,7 +408,7 @@ fn a_node_that_returns_to_its_implicit_lease_during_a_partition_gets_no_extra_sl
     for seed in 0..seed_count(40) {
         let mut cluster = Cluster::with_rule((5, 1), build_rule(&["6 concurrent"]), 0.0, seed);
         (0..2).for_each(|_| cluster.send_request(0, 1, 600 * SECOND));
-        // All nodes open an account, and return their leases.
+        // Every node gets a held lease, and then returns its lease to the arbiter.
         assert_eq!(cluster.send_burst(10, 1, 500 * MS), 4);
         cluster.run_for(700 * MS);
         // Some partitions last long enough for only one side to declare the other dead.

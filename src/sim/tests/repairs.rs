@@ -1,5 +1,7 @@
-//! Repairs end, their cost is proportional to the missing data, and a new node has all available counts before it reports that
-//! it has caught up. `WEIR_REPAIR_WORLDS` sets the number of seeds, and `WEIR_SEED` the first.
+//! Tests that anti-entropy repairs finish, and that their cost is proportional to the missing data. Also tests that a new node
+//! has all available counts before it reports that it has caught up.
+//!
+//! `WEIR_REPAIR_WORLDS` sets the number of seeds, and `WEIR_SEED` the first seed.
 
 use std::time::Duration;
 
@@ -131,7 +133,7 @@ fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over(
         run_for(&mut world, Duration::from_millis(2_900));
         send_requests(&mut world, 3, 30, 3);
         world.inject(&Fault::Crash { node: 1 });
-        // They meet the others around that time.
+        // New nodes join at about the time when those rows are forgotten.
         for _ in 0..10 {
             run_for(&mut world, Duration::from_millis(60));
             world.inject(&Fault::Join);

@@ -183,7 +183,7 @@ fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
     );
 }
 
-/// A quiet cluster in which node 0 has admitted one hit of each of `keys` keys, in logs long enough to be
+/// Returns a fault-free cluster in which node 0 has admitted one hit for each of `keys` keys. The logs are long enough to be
 /// compacted.
 fn world_with_many_keys(nodes: usize, keys: u64) -> World {
     let rule = Rule::new("many", ["5/year".parse().expect("a valid limit")]);
@@ -228,7 +228,7 @@ fn a_joiner_learns_more_rows_than_one_answer_or_buffer_holds() {
     let mut world = world_with_many_keys(1, 150_000);
     world.inject(&Fault::Join);
     await_rows(&mut world, 1, 150_000);
-    // What is counted afterwards reaches it as well.
+    // Hits that are counted after the join also reach the new node.
     world
         .request(0, 0, KeyHash(42), Hits::ONE)
         .expect("nothing is judged");
@@ -273,7 +273,7 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
             world.run_until(at).unwrap();
             let alive = world.alive();
             let node = alive[rng.random_range(0..alive.len())];
-            // Half of the requests are of clients that never come again.
+            // Half of the requests come from clients that send only one request.
             let number = if request % 2 == 0 {
                 second * 1_000 + request
             } else {
@@ -295,12 +295,12 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
     assert!(faults.evicted > 10 * seconds && faults.leaves > seconds / 20 && faults.crashes > seconds / 20);
 }
 
-/// Floods three nodes with `max_keys` rows each. Returns the world, and how many of 120 clients were denied: 60 send before the
-/// flood, and 60 after.
+/// Floods a three-node cluster whose tables hold `max_keys` rows each. Returns the world and the number of denied clients out
+/// of 120. Of these clients, 60 send a request before the flood, and 60 after it.
 fn run_flood(flood: FloodKind, max_keys: u32) -> (World, usize) {
     let mut config = WorldConfig::quiet(3, vec![build_rule(&["1000/hour"])], SyncMode::Gossip);
     config.max_keys = max_keys;
-    // Every row is told, or nobody would hold another's single hits.
+    // Replicate every row. Otherwise, a row with a single hit would never be sent to peers.
     config.significance.epsilon_permille = 0;
     config.replication.significance = config.significance;
     let mut world = World::new(config, 5);
@@ -371,7 +371,8 @@ fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
         for outcome in judged {
             outcome.unwrap_or_else(|violation| panic!("{flood:?}: {violation}"));
         }
-        // New clients inherit evicted counts in a table that is 47 times over, and these are beyond the limit.
+        // The flood is 47 times the table size, so new clients inherit evicted counts. Only the counts of a `Counts` flood
+        // exceed the limit.
         assert_eq!(denied > 0, flood == FloodKind::Counts, "{flood:?}");
         let whole_limit = Hits::try_new(1_000).unwrap();
         for number in 0..60 {

@@ -104,7 +104,7 @@ impl SteadyLoad {
             SyncMode::Gossip,
         );
         Self {
-            // From what just fits to ten times as much.
+            // The request rate ranges from exactly the allowed rate to ten times that rate.
             requests_per_second: limit as f64 / 2.0 * 10_f64.powf(rng.random_range(0.0..1.0)),
             world: WorldConfig {
                 significance,
@@ -180,7 +180,8 @@ fn over_admission_stays_within_the_documented_bound() {
     );
 }
 
-/// Returns three nodes near the end of a minute, in whose first half the client used up its limit of 60.
+/// Returns a three-node run that is near the end of a one-minute window. The client used up its limit of 60 in the first half
+/// of that minute.
 fn start_with_exhausted_window(config: WorldConfig) -> SlidingRun {
     let mut run = SlidingRun::new(config, 3);
     run.run_until(Duration::from_secs(1));
@@ -200,7 +201,8 @@ fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() 
         vec![sliding_rule("60/minute")],
         SyncMode::Gossip,
     ));
-    // The minute turns at 60 s. Who comes then has seen nothing of what still counts, and nor has who restarts.
+    // A new window starts at 60 s. Nodes that join or restart after that have not seen the previous window's hits, which still
+    // count.
     run.run_until(Duration::from_secs(62));
     run.world.inject(&Fault::Join);
     run.world.inject(&Fault::Crash { node: 0 });
@@ -219,7 +221,7 @@ fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() 
             admitted += u64::from(is_admitted);
         }
     }
-    // A hit a second falls out of the minute before: 20 had by the first look, 39 since.
+    // The previous window's weighted count drops by one hit per second: by 20 before the first request, and by 39 after it.
     assert_eq!(admitted, 59);
 }
 
@@ -240,7 +242,7 @@ fn a_partition_lets_each_side_slide_alone_and_the_counts_meet_again() {
     while run.send_and_measure_excess(0).0 || run.send_and_measure_excess(1).0 {
         admitted += 1;
     }
-    // Half of the minute before counts on both sides, and neither knows what the other admits now.
+    // Both sides count half of the previous window's hits. Neither side knows what the other admits in the current window.
     assert_eq!(run.admission_times.len(), 60 + 60, "{admitted}");
     run.run_until(Duration::from_secs(110));
     assert!(

@@ -20,7 +20,7 @@ fn build_rule(windows: &[&str]) -> Rule {
     Rule::new("judged", windows.collect::<Vec<_>>())
 }
 
-/// Returns a bounded mode cluster in which each node founds a group alone if it finds no peer for half a second.
+/// Returns the settings of a bounded mode cluster. A node that finds no peer within half a second forms a group alone.
 fn self_bootstrap_config(nodes: usize) -> WorldConfig {
     let roster = RosterConfig {
         skew: Duration::from_millis(200),
@@ -69,13 +69,13 @@ fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
     for nodes in 1..=4 {
         for seed in 0..10 {
             let mut world = World::new(self_bootstrap_config(nodes), seed);
-            // The first window that begins after all have met.
+            // Advance to the first window that begins after all nodes have discovered each other.
             run_for(&mut world, SECOND * 31);
             let first: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 3)).sum();
             assert_eq!(first, 3 * nodes as u64, "{nodes} nodes, seed {seed}");
             run_for(&mut world, SECOND);
             let mut again = 0;
-            // Twice, since the second life leaves a snapshot, too.
+            // Restore twice, because the restored incarnation also writes a snapshot.
             for life in 0..2 {
                 (0..nodes).for_each(|node| world.inject(&Fault::Crash { node }));
                 run_for(&mut world, SECOND / 2);
@@ -97,7 +97,7 @@ fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
 
 #[test]
 fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
-    // What a node does not know yet, it would still admit.
+    // Disable the invariant checks, because a node can over-admit until it learns of the missing hits.
     let config = WorldConfig {
         judge: false,
         ..self_bootstrap_config(2)
@@ -116,7 +116,7 @@ fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
     run_for(&mut world, Duration::from_secs(1));
     assert_eq!(send_requests(&mut world, 0, 2), 2);
     world.inject(&Fault::Restore { node: 1 });
-    // It tells what nobody else does once it is sure of that.
+    // Wait until node 1 is sure that no other node publishes the restored counts, and publishes them itself.
     run_for(&mut world, Duration::from_secs(8));
     let more: u64 = (0..2).map(|node| send_requests(&mut world, node, LIMIT)).sum();
     assert_eq!(known_to_one + 2 + more, LIMIT);
@@ -141,7 +141,7 @@ fn a_paused_node_catches_up_before_it_decides() {
         let config = WorldConfig::quiet(3, vec![build_rule(&["20/4s"])], SyncMode::Gossip);
         let mut world = World::new(config, seed);
         run_for(&mut world, Duration::from_secs(4));
-        // Over the start of a window, by all kinds of lengths; requests go on to all three.
+        // Pauses of varying length span the start of a window. All three nodes keep receiving requests.
         let begins = Duration::from_millis(5_000 + seed * 14);
         let lasts = Duration::from_millis(600 + seed * 37 % 4_000);
         for request in 0..900_u64 {
@@ -172,7 +172,7 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
         (SyncMode::Gossip, 86_400_000 * 365),
         (SyncMode::Gossip, -3_600_000),
     ] {
-        // One node is set wrong, or all.
+        // Set the wrong time on one node, and then on both nodes.
         for wrong in [1, 2] {
             let config = WorldConfig::quiet(2, vec![build_rule(&["20/hour"])], modes);
             let mut world = World::new(config, 1);
@@ -203,7 +203,7 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
 fn counts_from_a_clock_far_ahead_are_dropped() {
     let mut config = WorldConfig::quiet(2, vec![build_rule(&["20/hour"])], SyncMode::Gossip);
     config.judge = false;
-    // Every row is told.
+    // Replicate every row, however small its count.
     config.significance.epsilon_permille = 0;
     config.replication.significance = config.significance;
     let mut world = World::new(config, 1);
@@ -236,10 +236,11 @@ fn every_replica_converges_despite_pauses_and_clock_jumps() {
     let mut happened = (0, 0);
     for seed in 0..seed_count(400) {
         let mut schedule = GossipSchedule::random(seed);
-        // No hour ends: who passed over its end would keep what others have forgotten.
+        // Start in the middle of an hour. A node whose clock jumped across the end of the hour would keep rows that other
+        // nodes have dropped.
         schedule.world.starts_at = schedule.world.starts_at.plus(Duration::from_secs(1_800));
         let nodes = schedule.world.nodes as u64;
-        // Where two numbers of a seed fall is as good as random.
+        // Derive pseudorandom fault parameters from the seed.
         for turn in 0..3 {
             let number = (seed * 3 + turn).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let node = usize::try_from(number % nodes).expect("small");
@@ -248,7 +249,7 @@ fn every_replica_converges_despite_pauses_and_clock_jumps() {
                 let by_ms = i64::try_from(number >> 40).expect("24 bits") % 4_000 - 2_000;
                 Fault::SetClock { node, by_ms }
             } else {
-                // All run again when they are judged.
+                // End every pause before the final checks run.
                 let left = schedule.heals_at.saturating_sub(at + Duration::from_millis(500));
                 let lasts = Duration::from_millis(number >> 52).min(left);
                 Fault::Pause { node, lasts }

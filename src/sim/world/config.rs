@@ -16,7 +16,7 @@ pub enum InjectedBug {
     Undeducted,
     /// Members take shares of windows that began before they joined the roster.
     Undated,
-    /// A leaving node counts as having left before the current windows began.
+    /// A leaving node is treated as if it had left before the current windows began.
     Undeparted,
     /// A successor takes over tokens before it has the leaving node's rows.
     Incomplete,

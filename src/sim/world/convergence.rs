@@ -1,4 +1,5 @@
-//! Checks a healed cluster: nodes agree, their claims are true, and their memory is bounded.
+//! Checks a cluster after its faults have ended: the nodes agree, each node has the log entries that it has confirmed, and
+//! memory is bounded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,14 +50,15 @@ impl World {
         Ok(())
     }
 
-    /// Returns whether `node` relays the whole log of `replica`. Relaying stops at the first hole, and a hole that a flood
-    /// caused lasts as long as the flood's rows.
+    /// Returns whether `node` relays the whole log of `replica`. A node relays a log only up to its first gap (hole). A hole
+    /// caused by a flood remains until the flood's rows expire.
     fn relays_whole_log(&self, node: usize, replica: &ReplicaId) -> bool {
         let has_hole = |claim: &LogClaim| claim.log == *replica && claim.hole.is_some();
         self.faults().floods == 0 || !self.nodes[node].replication.claims().iter().any(has_hole)
     }
 
-    /// Returns the count that a live node must have sent to its peers by now: its whole count, unless it may hold some back.
+    /// Returns the count of `row` that the live `node` must have sent to its peers by now. This is its whole count, unless the
+    /// node is allowed to delay sending part of it.
     fn published_count(&self, node: usize, row: &RowKey) -> u64 {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
@@ -77,8 +79,9 @@ impl World {
         counts.into_iter().flatten().collect()
     }
 
-    /// Checks convergence when tables overflow and nodes store different rows. Each node must confirm the whole log of every
-    /// live node, and the part of a dead node's log that another node can relay, or have recorded a hole.
+    /// Checks convergence when tables overflow, so that nodes store different rows. Each node must confirm the whole log of
+    /// every live node. For a dead node's log, it must confirm the part that another node can relay. A node that has recorded a
+    /// hole in a log is exempt for that log.
     ///
     /// # Errors
     /// The first log that a node lags behind on.
@@ -118,7 +121,7 @@ impl World {
         claim.given > 0 && (is_own || claim.rows > 0) && !self.is_hostile(&claim.log)
     }
 
-    /// Returns whether `node` stores a row from the part of the claimed log that it can relay.
+    /// Returns whether `node` still stores a row from the relayable part of the log that `claim` describes.
     fn has_live_row(&self, node: usize, claim: &LogClaim) -> bool {
         let counters = self.nodes[node].limiter.counters();
         let log = self.table_checker.history(&claim.log).map(|history| &history.log);
@@ -131,8 +134,9 @@ impl World {
         nodes.any(|node| node.is_hostile && node.replica == *replica)
     }
 
-    /// Checks that each node has the log entries that it has confirmed, with at least their published counts. A row is exempt
-    /// if it is behind a hole, its window has ended, or a node evicted it (which leaves an empty entry).
+    /// Checks that each node stores the log entries that it has confirmed, with at least their published counts. A row is
+    /// exempt if it follows a hole in the log, if its window has ended, or if a node has evicted it. An eviction leaves an
+    /// empty log entry.
     ///
     /// # Errors
     /// The first row that a node has confirmed but lacks.
@@ -201,8 +205,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks that a flood made no table exceed its capacity, and that each node that received all of it counted rejected or
-    /// evicted rows.
+    /// Checks that no table exceeded its capacity during a flood. Also checks that each node that received the whole flood
+    /// reports rejected or evicted rows.
     ///
     /// # Errors
     /// The first node that fails either check.

@@ -93,7 +93,8 @@ impl Event {
     }
 }
 
-/// The membership messages in transit, and the grants that [`Sabotage::Undeducted`](super::config::Sabotage) has undone.
+/// The membership messages in transit. Also records the token grants that the injected bug
+/// [`InjectedBug::Undeducted`](super::config::InjectedBug) has refunded to the granting node.
 #[derive(Debug, Default)]
 pub(crate) struct MembershipMailbox {
     pub(super) messages: BTreeMap<u64, Arc<MemberUpdates>>,

@@ -197,7 +197,7 @@ impl World {
         let bounded = self.nodes[node].bounded.as_ref();
         let escrow = bounded.and_then(|state| state.escrow.poll_timeout());
         let escrow = escrow.and_then(|at| self.nodes[node].virtual_time_of_wall(at, self.now));
-        // A node that asks to be woken at once still yields to the events of this instant.
+        // Delay an immediate wake-up slightly, so that the other events of this instant run first.
         let wake = self.nodes[node]
             .virtual_time(wake)
             .min(escrow.unwrap_or(Duration::MAX))

@@ -50,8 +50,9 @@ impl World {
         self.gossip_and_check_rows(at, &[])
     }
 
-    /// Switches the cluster's mode through `node`. Returns false if an earlier switch already set that mode. A mode that is
-    /// only configured on `node` may differ elsewhere, so it is still switched.
+    /// Switches the cluster's sync mode by a command to `node`. Returns false if an earlier switch already set `mode`. If
+    /// `node` has `mode` only from its configuration, the switch still happens, because other nodes may be configured
+    /// differently.
     pub(crate) fn switch_mode(&mut self, node: usize, mode: SyncMode) -> bool {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
@@ -94,7 +95,7 @@ impl World {
     /// Returns whether another node may start. If too many nodes are unaware of the active group, they could form a second one
     /// (docs/internals/bounded.md, §3.1).
     pub(crate) fn may_start_node(&self) -> bool {
-        // If one node can found a group alone, it first listens for others.
+        // A node that may form a group alone first listens for existing groups, so it can always start.
         let Some(bounded) = self.config.bounded.as_ref().filter(|b| b.roster.min_roster > 1) else {
             return true;
         };

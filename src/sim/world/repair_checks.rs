@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::state::World;
 use crate::checks::oracle::Violation;
 
-/// The time without repairs after which they count as finished: five rounds of digests.
+/// Repairs count as finished once none has been sent for this long, which is five rounds of digests.
 const QUIET_PERIOD: Duration = Duration::from_millis(500);
 
 /// The time within which repairs must finish. With clock skew, some nodes drop the rows of ended windows before others do.

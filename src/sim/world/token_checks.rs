@@ -7,9 +7,11 @@ use super::state::World;
 use crate::checks::oracle::Violation;
 
 impl World {
-    /// Checks that a bounded row has consumed exactly the tokens that it admitted and granted, so that reservations and refunds
-    /// leak none. A row of an ended window may have been evicted. If it is created again, it has no tokens, and starts at the
-    /// highest consumption evicted from its window.
+    /// Checks that the consumed tokens of a bounded mode row equal its admitted hits plus the tokens granted to peers. This
+    /// shows that reservations and refunds leak no tokens.
+    ///
+    /// A row of an ended window may be evicted and created again. The new row has no tokens, and its consumed count starts at
+    /// the highest value evicted from that window.
     pub(crate) fn check_consumed_tokens(&self, node: usize, row: &RowKey) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();

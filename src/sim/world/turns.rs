@@ -12,7 +12,7 @@ const DATAGRAMS_PER_POLL_MAX: usize = 64;
 const POLL_TIME_MAX: Duration = Duration::from_millis(2);
 
 impl World {
-    /// Returns when `node` runs again, if it is stalled or throttled now.
+    /// Returns the time at which `node` resumes, if it is currently stalled or throttled.
     pub(crate) fn resumes_at(&self, node: usize) -> Option<Duration> {
         let at = self.nodes[node].cpu.as_ref()?.next_run_time(self.now);
         (at > self.now).then_some(at)

@@ -41,7 +41,7 @@ pub fn debug_enabled() -> bool {
     tracing::Level::DEBUG <= LevelFilter::current()
 }
 
-/// Runs `log` if debug events are enabled, keeping its code out of the caller.
+/// Calls `log` if debug events are enabled. The logging code is not inlined into the caller.
 #[inline]
 pub fn run_if_debug_enabled(log: impl FnOnce()) {
     #[cold]

@@ -1,6 +1,7 @@
 //! Derives the log target of a module at compile time: `weir_cluster::clock` logs as `weir::cluster::clock`.
 
-/// The modules that have moved since their target was released, each with its former path. Both omit the prefix `weir_`.
+/// The modules that have moved since their log target was released, as pairs of current and former path. Both paths omit the
+/// prefix `weir_`.
 const MOVED_MODULES: &[(&str, &str)] = &[
     ("admin::api::router", "admin::api"),
     ("admin::limits::client_overrides", "admin::overrides"),

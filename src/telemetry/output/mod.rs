@@ -1,7 +1,7 @@
 //! Writes lines from a dedicated thread, so that no other thread waits for a disk or a pipe.
 //!
-//! The log, the access log and standard output each have an [`QueuedOutput`]. If its destination stalls or fails, lines are dropped and
-//! counted, and a warning gives their number once it has recovered.
+//! The log, the access log and standard output each have a [`QueuedOutput`]. If a destination stalls or fails, lines are
+//! dropped and counted. Once the destination recovers, a warning reports the number of dropped lines.
 
 #[cfg(test)]
 mod tests;
@@ -34,14 +34,15 @@ pub struct QueuedOutput {
     state: Arc<SharedState>,
 }
 
-/// The settings of an [`QueuedOutput`].
+/// The settings of a [`QueuedOutput`].
 #[derive(Clone, Copy, Debug)]
 pub struct OutputOptions {
     /// The output's name in warnings, such as `the access log`.
     pub name: &'static str,
     /// The capacity of the queue.
     pub queued_lines_max: usize,
-    /// The pause once the queue is empty. Lines that arrive meanwhile do not wake the thread, and share a system call.
+    /// The time that the writer thread sleeps after it empties the queue. Lines that arrive during the sleep do not wake the
+    /// thread, and are then written in one system call.
     pub idle_pause: Duration,
 }
 
@@ -61,7 +62,7 @@ impl OutputOptions {
     pub const fn new(name: &'static str) -> Self {
         Self {
             name,
-            // Some tens of megabytes at most, and seconds of traffic on a busy node.
+            // This many lines take at most some tens of megabytes, and cover seconds of traffic on a busy node.
             queued_lines_max: 65_536,
             idle_pause: Duration::ZERO,
         }
@@ -77,7 +78,8 @@ impl QueuedOutput {
         Self::start_reopenable(options, destination, || None)
     }
 
-    /// Like [`QueuedOutput::start`]. After [`QueuedOutput::reopen`], the thread replaces the destination with any result of `open`.
+    /// Like [`QueuedOutput::start`], but the destination can be reopened. After [`QueuedOutput::reopen`], the writer thread
+    /// calls `open`. If `open` returns a new destination, the thread switches to it.
     ///
     /// # Errors
     /// The thread cannot be started.
@@ -104,14 +106,16 @@ impl QueuedOutput {
         }
     }
 
-    /// Makes the thread reopen its destination before it writes another line. If that fails, it logs an error and keeps the old one.
+    /// Makes the writer thread reopen its destination before it writes the next line. If reopening fails, the thread logs an
+    /// error and keeps the old destination.
     pub fn reopen(&self) {
         self.state.must_reopen.store(true, SeqCst);
         // An idle thread must release the old file too.
         self.enqueue(Vec::new());
     }
 
-    /// Waits up to `timeout` until the queue is empty. Does not wait again for a write that has outlasted a timeout.
+    /// Waits up to `timeout` for the queue to become empty. Returns immediately if an earlier flush timed out and the same
+    /// write is still blocked.
     #[expect(
         clippy::disallowed_methods,
         reason = "a shell: the wait is timed by a real clock"
@@ -173,7 +177,8 @@ pub fn log_output() -> Option<&'static QueuedOutput> {
     LOG_OUTPUT.get()
 }
 
-/// Returns standard output without the buffer of [`io::duplicate_stdout`], which the runtime flushes at exit.
+/// Returns an unbuffered duplicate of standard output. It bypasses the buffer of [`io::stdout`], which the Rust runtime flushes
+/// at exit.
 ///
 /// # Errors
 /// The process has no free file descriptor.

@@ -1,4 +1,4 @@
-//! The thread of an [`Output`](super::Output).
+//! The writer thread of a [`QueuedOutput`](super::QueuedOutput).
 
 use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{OutputOptions, SharedState};
 use crate::log::{error, warn};
 
-/// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
+/// The maximum size of a batch of whole lines. A write of up to this size to a pipe is atomic (`PIPE_BUF`, pipe(7)).
 pub(super) const BATCH_BYTES: usize = 4096;
 /// The first wait for room in a nonblocking pipe. It doubles up to [`RETRY_DELAY_MAX`].
 const RETRY_DELAY_MIN: Duration = Duration::from_micros(200);
@@ -63,7 +63,8 @@ impl<W: Write> Writer<W> {
             }
             self.write_batch(&batch);
             next = next.or_else(|| lines.try_recv().ok());
-            // A warning about the log needs room in this queue, and a flush must wait for it.
+            // Report dropped lines only when the queue is empty, because the warning may go to this same queue. Do so before
+            // decrementing `queued_lines`, so that a flush waits for the warning.
             if next.is_none() {
                 self.report_dropped_lines();
             }

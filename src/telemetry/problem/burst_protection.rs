@@ -7,7 +7,7 @@ use weir_rules::{LinkHealth, LinkState};
 
 use super::finding::{Finding, Urgency};
 
-/// The minimum lease wait, in round trips. A lease takes up to two, and the rest is a margin.
+/// The minimum time to wait for a lease, in round trips. Getting a lease takes up to two round trips, and the rest is a margin.
 const LEASE_WAIT_ROUND_TRIPS_MIN: f64 = 2.5;
 
 /// Why a burst can exceed a limit in gossip mode.
@@ -33,7 +33,8 @@ pub enum Degradation {
 }
 
 impl Degradation {
-    /// Returns the problem of a link for a node that waits up to `wait`, and up to `service_wait` in its rate limit service.
+    /// Returns the reason why `link` degrades burst protection, if any. `wait` is the node's longest wait for a lease, and
+    /// `service_wait` is the longest wait in its rate limit service.
     #[must_use]
     pub fn of(link: &LinkHealth, wait: Duration, service_wait: Option<Duration>) -> Option<Self> {
         let round_trip = link.round_trip.unwrap_or_default();

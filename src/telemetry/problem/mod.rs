@@ -7,16 +7,16 @@
 //! - `burst_protection`, `service`: the details of two groups of problems.
 //! - `finding`: the description for an operator.
 //! - `registry`: the current problems of one part of a node.
-//! - `wire`: the form in which peers get them.
+//! - `wire`: the encoding in which problems are sent to peers.
 //!
 //! # Adding a problem
 //! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`.
-//! 2. Raise it in one of these ways:
-//!    - Return it from `Monitor::detect_problems` in `weir-node` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
-//!      another part of the gateway does. Both are polled every second. On the request path, only increment a counter, and
-//!      pass the total to [`Problems::raise_if_increased`] there.
-//!    - Call [`Problems::set`] or [`Problems::raise_event`] where it occurs. The proxy has `ProxyMetrics::problems`, and the gateway
-//!      `Monitor::problem_set`.
+//! 2. Raise the problem by polling or directly:
+//!    - To poll the limiter or the cluster, return the problem from `Monitor::detect_problems` in `weir-node`. For other parts
+//!      of the gateway, use `src/gateway/problems.rs`. Both run every second. On the request path, only increment a counter,
+//!      and let the polling code pass the total to [`Problems::raise_if_increased`].
+//!    - To raise it directly, call [`Problems::set_active`] or [`Problems::raise_event`]. The proxy uses
+//!      `ProxyMetrics::problems`, and the gateway uses `Monitor::problem_set`.
 
 mod burst_protection;
 mod finding;

@@ -13,7 +13,7 @@ use crate::log::{info, warn};
 
 /// An event, such as a dropped ban, remains a problem for this long.
 pub const EVENT_TTL: Duration = Duration::from_secs(300);
-/// Changed details are logged at most this often for each code, because some change every second.
+/// The minimum time between two log messages about changed details of the same problem code. Some details change every second.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A set of problems. Every method takes a lock, so the request path uses counters and [`Problems::raise_if_increased`] instead.

@@ -17,7 +17,7 @@ pub enum ServiceProblem {
     GossipUnencrypted,
     /// The xDS stream is down.
     XdsDisconnected,
-    /// Files changed, but only a swap of the root directory reloads them.
+    /// Configuration files changed but were not reloaded, because only a swap of the root directory triggers a reload.
     ChangeIgnored,
     /// Configuration files have keys at a nesting level where they have no effect.
     IneffectiveKeys,

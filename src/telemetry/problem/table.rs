@@ -77,7 +77,8 @@ pub enum Problem {
     CheckWithoutKey { rule: String },
     /// Successful responses recently had no readable usage or cost header.
     CostUnreadable { rules: String },
-    /// These models have no price of their own, and were recently charged the price of a prefix, or the highest price.
+    /// These models have no configured price. Recent requests for them were charged the price of a matching name prefix, or the
+    /// highest price.
     PriceMissing { models: String },
     /// Per-client limits that were set at runtime have no effect under these rules.
     ClientLimitsNotEnforced { rules: String },
@@ -130,7 +131,7 @@ pub enum Problem {
     // Kubernetes.
     /// Kubernetes resources have limits or access rules that are not enforced as written.
     PolicyNotEnforced { name: String, why: String },
-    /// The node may not list or watch required Kubernetes resource types.
+    /// The node lacks permission to list or watch required Kubernetes resource types.
     KubernetesForbidden { name: String },
 
     // The proxy.

@@ -1,4 +1,4 @@
-//! The certificates of OpenSSL's commands in each role, in handshakes without I/O.
+//! Tests certificates created by OpenSSL's commands as server and client certificates, in handshakes without I/O.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -382,7 +382,8 @@ fn the_review_of_a_ca_file_names_unusable_and_overlapping_issuers() {
         .validity
         .start()
         .as_secs();
-    // The file; the age in days; the unusable certificate; the overlap.
+    // Each case has the certificates of the CA file, their age in days, the expected unusable certificate, and the expected
+    // overlapping issuers.
     let cases: [(&[&CertAndKey], u64, &str, &str); 12] = [
         (&[&ca, &ca, &intermediate, &leaf], 0, "", ""),
         (&[&pinned, &second], 0, "", ""),

@@ -1,4 +1,4 @@
-//! What `weir check` accepts, `weir run` starts with; what one refuses, the other does, in the same words.
+//! Tests that `weir check` and `weir run` accept the same configurations, and reject the same ones with the same messages.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const WEIR: &str = env!("CARGO_BIN_EXE_weir");
 
-/// Ports of the system's choice in place of those that a file names: they may be in use.
+/// Flags that replace the configured ports, which may be in use, with ports that the operating system chooses.
 const ANYWHERE: [&str; 6] = [
     "--listen",
     "127.0.0.1:0",
@@ -22,10 +22,10 @@ const ANYWHERE: [&str; 6] = [
     "127.0.0.1:0",
 ];
 
-/// Nothing that does not end by itself in this time was refused.
+/// The timeout for a command, in seconds. A command that is still running after this time has not rejected its configuration.
 const PATIENCE: &str = "60";
 
-/// A folder with certificates and keys, and files that name them.
+/// A temporary directory with certificates, keys, and configuration files that refer to them.
 struct Folder(TempDir);
 
 impl Folder {
@@ -50,7 +50,7 @@ impl Folder {
         fs::write(self.path(name), text).unwrap();
     }
 
-    /// What comes of a command that ends by itself.
+    /// Runs a `weir` command that is expected to exit, and returns its output.
     fn weir(&self, command: &str, flags: &[&str], variables: &[(&str, &str)]) -> Output {
         Command::new("timeout")
             .args([PATIENCE, WEIR, command])
@@ -84,7 +84,7 @@ impl Folder {
     }
 }
 
-/// What is wrong, and the lines, flags and variables that say it.
+/// An invalid configuration: a description of the error, and the YAML lines, flags and environment variables that cause it.
 type Refused = (
     &'static str,
     &'static str,
@@ -236,7 +236,7 @@ fn an_address_that_cannot_be_had_is_told_by_check_and_refused_by_run() {
     let folder = Folder::new();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
-    // RFC 5737: no host has it.
+    // 192.0.2.1 is reserved for documentation (RFC 5737), so no host has this address.
     for address in [taken.as_str(), "192.0.2.1:8000"] {
         let flags = [
             &ANYWHERE[2..],
@@ -265,7 +265,7 @@ fn shown() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let examples = fs::read_dir(root.join("docs/examples")).unwrap();
     let examples = examples.map(|entry| entry.unwrap().path());
-    // That of another program.
+    // Skip `envoy.yaml`, which configures Envoy.
     let own =
         |path: &PathBuf| path.extension().is_some_and(|end| end == "yaml") && !path.ends_with("envoy.yaml");
     let mut files: Vec<_> = examples.filter(own).collect();
@@ -275,7 +275,8 @@ fn shown() -> Vec<PathBuf> {
     files
 }
 
-/// Whether a node with this configuration talks to nobody before it is asked: only such a one is started here.
+/// Returns whether a node with this configuration opens no outgoing connections until it gets a request. These tests start only
+/// such nodes.
 fn is_silent(config: &Value) -> bool {
     let upstreams = || config["upstreams"].as_array().into_iter().flatten();
     let mut targets = upstreams().flat_map(|upstream| upstream["targets"].as_array().into_iter().flatten());

@@ -1,5 +1,5 @@
-//! Every number and every duration that may be set, at both ends of what it may be: nodes start with it, serve, and keep one
-//! limit together.
+//! Sets every numeric and duration setting to its minimum, and then to its maximum. With both, nodes must start, serve
+//! requests, and enforce a shared limit.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +14,11 @@ enum End {
     Highest,
 }
 
-/// Sections that others stand for: the keys of a route may stand in a match of it, and in what holds for all routes; and the
-/// hits of a request are a number here.
+/// The schema sections that the test configuration omits because other settings cover them. `match` and `terms` repeat the keys
+/// of a route. `hits` and `prices` are unused because the test sets a request's hits as a plain number.
 const ELSEWHERE: [&str; 4] = ["match", "terms", "hits", "prices"];
 
-/// A configuration with every section that has a bound, and what each cannot be without.
+/// Returns a configuration that contains every section with a bounded setting, and the required settings of each section.
 fn whole(server: &str) -> Value {
     json!({
         "cluster": {}, "sync": {}, "bounded": {}, "dns": {}, "proxy": {}, "access_log": {}, "tracing": {}, "reload": {},
@@ -47,12 +47,13 @@ fn whole(server: &str) -> Value {
     })
 }
 
-/// Sets what `section` bounds, and `value` does not say, to one end of it, in all that `value` has. Notes the sections.
+/// Sets each bounded setting of `section` that is missing from `value` to its minimum or maximum, as `end` selects. Recurses
+/// into the nested sections of `value`, and adds the visited sections to `seen`.
 fn fill(schema: &Value, section: &str, value: &mut Value, end: End, seen: &mut BTreeSet<String>) {
     seen.insert(section.to_owned());
     let properties = schema["$defs"][section]["properties"].as_object();
     for (name, property) in properties.into_iter().flatten() {
-        // A route that answers by itself waits for nobody.
+        // Timeouts have no effect on a route without an upstream.
         let is_in_vain = section == "route" && name.ends_with("_timeout") && value["upstream"].is_null();
         let Some(written) = value.get_mut(name) else {
             if let Some(bound) = bound(property, end).filter(|_| !is_in_vain) {
@@ -73,7 +74,7 @@ fn fill(schema: &Value, section: &str, value: &mut Value, end: End, seen: &mut B
     }
 }
 
-/// The section that may stand in a property, by itself or in a list.
+/// Returns the name of the schema section that `property` refers to, directly or as the element type of a list.
 fn section_of(property: &Value) -> Option<String> {
     if let Some(reference) = property["$ref"].as_str() {
         return reference.rsplit('/').next().map(str::to_owned);
@@ -83,7 +84,7 @@ fn section_of(property: &Value) -> Option<String> {
     below.filter_map(section_of).next()
 }
 
-/// One end of what a property may be, if it is a number or a duration.
+/// Returns the minimum or maximum value of `property`, if it is a number or a duration.
 fn bound(property: &Value, end: End) -> Option<Value> {
     let alternatives = property["anyOf"].as_array().into_iter().flatten();
     let mut alternatives = alternatives.chain([property]);
@@ -97,7 +98,7 @@ fn bound(property: &Value, end: End) -> Option<Value> {
     if let Some(number) = alternatives.find_map(|one| one.get(key)) {
         return Some(number.clone());
     }
-    // Of durations, only the description says it.
+    // The range of a duration appears only in the property's description.
     let (_, said) = property["description"].as_str()?.split_once(" Values: ")?;
     let range = said.split('.').next()?.rsplit(", or ").next()?;
     let (lowest, highest) = range.split_once(" to ")?;
@@ -109,7 +110,7 @@ fn bound(property: &Value, end: End) -> Option<Value> {
         .then(|| text.into())
 }
 
-/// A configuration with everything at one end.
+/// Returns a configuration with every bounded setting at its minimum or maximum, as `end` selects.
 fn at(end: End, schema: &Value) -> Value {
     let server = format!("http://{}", upstream::start("app"));
     let mut config = whole(&server);
@@ -127,7 +128,7 @@ fn at(end: End, schema: &Value) -> Value {
         .filter(|name| !seen.contains(*name) && !ELSEWHERE.contains(name))
         .collect();
     assert_eq!(missing, [""; 0], "add these sections to `whole`");
-    // What a request costs has to fit the limit: five of them do.
+    // A request's cost must fit within the limit, so set the limit to the cost of five requests.
     let hits = config["rules"][0]["hits"].as_u64().expect("a number");
     config["rules"][0]["windows"] = format!("{}/year", 5 * hits).into();
     // The bucket refills by one request per millisecond.
@@ -159,7 +160,7 @@ fn keep_one_limit(mut config: Value, flags: &[&str]) {
 fn nodes_keep_one_limit_with_every_setting_at_its_lowest() {
     let schema = weir_config::json_schema();
     let mut config = at(End::Lowest, &schema);
-    // On a busy machine this very client may need a tenth of a second to send its request.
+    // On a busy machine, the test client may need a tenth of a second to send its request.
     for timeout in ["header_read_timeout", "keep_alive_timeout"] {
         config["proxy"][timeout] = "10s".into();
     }
@@ -170,6 +171,6 @@ fn nodes_keep_one_limit_with_every_setting_at_its_lowest() {
 fn nodes_keep_one_limit_with_every_setting_at_its_highest() {
     let schema = weir_config::json_schema();
     let config = at(End::Highest, &schema);
-    // Who gossips once a minute meets nobody sooner.
+    // Override the gossip interval. At its maximum, nodes would need a minute to discover each other.
     keep_one_limit(config, &["--gossip-interval", "1s"]);
 }

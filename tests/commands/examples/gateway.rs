@@ -1,4 +1,4 @@
-//! An example of `docs/examples` as a running process, and what its clients see.
+//! Runs an example from `docs/examples` as a process, and sends requests to it.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
-/// A node that hangs fails the test instead; far above what any step takes.
+/// The timeout that fails a test if a node hangs. It is far longer than any step takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// One node. Dropping it kills the process.
@@ -20,12 +20,13 @@ pub(crate) struct Gateway {
     listen: SocketAddr,
     admin: SocketAddr,
     pub(crate) gossip: SocketAddr,
-    /// Holds its configuration as long as it runs.
+    /// The temporary directory with the node's configuration, kept until the node is dropped.
     _folder: TempDir,
 }
 
 impl Gateway {
-    /// Runs an example as it stands, but for its own addresses, which are free ones, and for these texts in it.
+    /// Starts a node with the configuration file `example`, on free ports. Each pair in `replaced` is a text in the file and
+    /// its replacement.
     pub(crate) fn run(example: &str, replaced: &[(&str, &str)], flags: &[&str]) -> Self {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("docs/examples")
@@ -38,7 +39,7 @@ impl Gateway {
         Self::of(example, &yaml, flags)
     }
 
-    /// Runs what `yaml` says, in a folder of its own, on free ports.
+    /// Starts a node with the configuration `yaml`, in a new temporary directory and on free ports.
     pub(crate) fn of(example: &str, yaml: &str, flags: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(example);
@@ -76,12 +77,12 @@ impl Gateway {
         gateway
     }
 
-    /// Waits as a load balancer does until requests may come.
+    /// Waits until the node reports that it is ready, as a load balancer would.
     fn becomes_ready(&self) {
         wait_until("the node is ready", || self.admin("GET /readyz").status == 200);
     }
 
-    /// Has an operator run a command such as `limits list` against it.
+    /// Runs a `weir` command, such as `limits list`, against this node.
     pub(crate) fn weir(&self, command: &[&str]) {
         let output = Command::new(env!("CARGO_BIN_EXE_weir"))
             .args(command)
@@ -92,7 +93,7 @@ impl Gateway {
         assert!(output.status.success(), "{command:?}: {output:?}");
     }
 
-    /// Stops it as an operator does, and waits until it has ended in good order.
+    /// Sends SIGTERM to the node, and waits until it exits successfully.
     pub(crate) fn stop(mut self) {
         let command = format!("kill -TERM {}", self.process.id());
         let sent = Command::new("sh").args(["-c", &command]).status().unwrap();
@@ -105,7 +106,7 @@ impl Gateway {
         assert!(ended.is_some_and(|status| status.success()), "{ended:?}");
     }
 
-    /// Waits until it sees so many live peers.
+    /// Waits until the node sees `count` live peers.
     pub(crate) fn has_peers(&self, count: usize) {
         wait_until("the peers are there", || {
             let peers = self.admin("GET /v1/peers");
@@ -117,7 +118,7 @@ impl Gateway {
         });
     }
 
-    /// The answer of its admin API.
+    /// Sends `request` to the node's admin API, and returns the response.
     pub(crate) fn admin(&self, request: &str) -> Answer {
         exchange(
             self.admin,
@@ -127,18 +128,18 @@ impl Gateway {
         )
     }
 
-    /// The response to `request`, such as `GET /`, with further header lines.
+    /// Sends `request`, such as `GET /`, with the additional `headers`, and returns the response.
     pub(crate) fn ask(&self, request: &str, headers: &[&str]) -> Answer {
         self.ask_from(Ipv4Addr::LOCALHOST, request, headers)
     }
 
-    /// The same from a client at `source`, which is a loopback address.
+    /// Sends `request` from the loopback address `source`, and returns the response.
     pub(crate) fn ask_from(&self, source: Ipv4Addr, request: &str, headers: &[&str]) -> Answer {
         let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
         exchange(self.listen, source.into(), request, &headers)
     }
 
-    /// The statuses of so many equal requests, one after the other.
+    /// Sends the same request `count` times in sequence, and returns the status codes.
     pub(crate) fn statuses(&self, count: usize, request: &str, headers: &[&str]) -> Vec<u16> {
         (0..count).map(|_| self.ask(request, headers).status).collect()
     }
@@ -152,7 +153,7 @@ impl Drop for Gateway {
     }
 }
 
-/// What a client receives.
+/// An HTTP response, as the client receives it.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -160,7 +161,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// The value of a header field, whose name is in lower case.
+    /// Returns the value of the header `name`, which must be given in lowercase.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let lines = self.text.lines().take_while(|line| !line.is_empty());
         let mut fields = lines.filter_map(|line| line.split_once(": "));
@@ -206,7 +207,8 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until a window of a minute has time left for a test that counts in one. Longer ones end too seldom to matter.
+/// Waits until the clock is in the first half of a minute, so that a test finishes within one per-minute window. Longer windows
+/// end too rarely to affect tests.
 pub(crate) fn early_in_a_minute() {
     wait_until("a minute begins", || {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();

@@ -1,5 +1,5 @@
-//! The tasks of `docs/examples/README.md`: each example runs as a process, and shows what it is for. Beside them what else
-//! takes a process and its configuration.
+//! Runs each example of `docs/examples/README.md` as a process, and checks its documented behavior. Also contains other tests
+//! that need a process and a configuration.
 
 #![expect(
     clippy::disallowed_methods,
@@ -19,7 +19,7 @@ use gateway::{Gateway, early_in_a_minute};
 
 const APP: &str = "127.0.0.1:9000";
 
-/// The example before one server, which is named `app`.
+/// Starts `example` in front of one upstream server, which is named `app`.
 fn run(example: &str) -> Gateway {
     Gateway::run(example, &[(APP, &upstream::start("app").to_string())], &[])
 }
@@ -117,7 +117,7 @@ fn an_expensive_call_has_a_limit_of_its_own() {
         gateway.statuses(4, "POST /reports", &["Content-Length: 0"]),
         [200, 200, 200, 429]
     );
-    // Reading them is another route, and so is all else.
+    // `GET /reports` and all other requests match a different route.
     assert_eq!(gateway.statuses(2, "GET /reports", &[]), [200, 200]);
     let other = Ipv4Addr::new(127, 0, 0, 2);
     assert_eq!(

@@ -1,11 +1,11 @@
-//! Servers behind the examples.
+//! Upstream servers for the example tests.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::thread;
 
-/// Starts a server that answers with its name, and with the status that a client asks for in `X-Status`, else 200. It ends
-/// with the process.
+/// Starts a server that responds with its `name`. The status is the value of the request's `X-Status` header, or 200 by
+/// default. The server runs until the test process exits.
 pub(crate) fn start(name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -17,7 +17,7 @@ pub(crate) fn start(name: &'static str) -> SocketAddr {
             let status = fields.find(|(field, _)| field.eq_ignore_ascii_case("x-status"));
             let status = status.map_or("200", |(_, status)| status);
             let length = name.len();
-            // A gateway that was killed takes no answer.
+            // Ignore write errors, because the gateway may have been killed.
             let _ = write!(
                 stream,
                 "HTTP/1.1 {status} Status\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{name}"

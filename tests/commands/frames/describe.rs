@@ -1,4 +1,4 @@
-//! A frame in words that do not follow the code: those of docs/internals/protocol.md.
+//! Describes a frame as JSON. The field names come from docs/internals/protocol.md, so they do not change with the code.
 
 use serde_json::{Value, json};
 use weir_core::gossip::codec::{
@@ -7,7 +7,7 @@ use weir_core::gossip::codec::{
 };
 use weir_core::replica::ReplicaId;
 
-/// What `frame` says.
+/// Returns the contents of `frame` as JSON.
 pub(crate) fn describe(frame: &Frame) -> Value {
     let body = match &frame.body {
         Body::Deltas(deltas) => match deltas.as_slice() {

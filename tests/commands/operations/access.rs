@@ -41,7 +41,8 @@ const INPUTS: [(&str, &str); 9] = [
     ),
 ];
 
-/// Files that Weir writes, and the token for JWKS requests, without which no key is fetched and no JWT is accepted.
+/// The file settings that are not read at startup: files that Weir writes, and the token for JWKS requests. Without that token,
+/// no key is fetched, so no JWT is accepted.
 const NOT_READ_AT_STARTUP: [&str; 4] = [
     "access_log.path",
     "limits.snapshot.path",

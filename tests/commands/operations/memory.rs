@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use super::{Node, PATIENCE};
 
-/// Port 0 makes the node hold a second `Config`, with its actual addresses.
+/// The base configuration. Port 0 makes the node store a second `Config`, which has the addresses that it actually bound.
 const BASE: &str = "node_id: a\nlisten: 127.0.0.1:0\nadmin: {listen: 127.0.0.1:0}\nlog: {json: true}\n\
     proxy: {workers: 1}\nupstreams: [{name: app, targets: 'http://127.0.0.1:9'}]\n\
     rules: [{name: all, by: ip, windows: 100/minute}]\n";
 
-/// Returns the bytes of its anonymous memory, and their peak.
+/// Returns the current and the peak anonymous memory of `node`, in bytes.
 fn usage(node: &Node) -> (usize, usize) {
     let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
     let bytes = |name: &str| {
@@ -27,7 +27,8 @@ fn reload(node: &Node) {
     node.logged("configuration reloaded");
 }
 
-/// Checks the bytes that each of `count` items of the list after `head` adds to a node with one item.
+/// Checks the memory used per item of a configuration list, which starts with the YAML text `head`. Compares a node that has
+/// `count` items with a node that has one. `rest_max` and `peak_max` are the allowed bytes per item at rest and at the peak.
 fn check(head: &str, item: fn(usize) -> String, count: usize, [rest_max, peak_max]: [usize; 2]) {
     let start = |count| {
         let items: String = (0..count).map(item).collect();

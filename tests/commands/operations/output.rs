@@ -8,10 +8,10 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// More than the queue of an output holds.
+/// A number of lines that exceeds the capacity of an output's queue.
 const FLOOD: usize = 70_000;
 
-/// A node whose listening line may never arrive, so its ports are chosen beforehand.
+/// A running node. Its ports are chosen in advance, because the test may never receive the "listening" line that reports them.
 struct Process {
     child: Child,
     listen: SocketAddr,

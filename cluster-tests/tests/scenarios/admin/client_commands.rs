@@ -14,7 +14,7 @@ const JWTS_BY_PLAN: [&str; 2] = [
     "eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJpZCIsImF1ZCI6ImFwaSIsImV4cCI6NDEwMjQ0NDgwMCwic3ViIjoiYW5uIiwicGxhbiI6InBybyJ9.w7UisOPKDm4-EoIIROZDR8i7yE1YDrFaeqfa3xalRTg",
 ];
 
-/// The API key of each consumer is its name.
+/// The consumer configuration. Each consumer's API key equals its name.
 const CONSUMERS_YAML: &str = "
 consumers:
 - {name: acme, keys: 'sha256:822b33ad87c148a0a20a5ba7cd5ebcaa68d36a18e7aad165554903f52ca82757', groups: [red, paid]}
@@ -23,7 +23,7 @@ consumers:
 all_routes: {auth: {from: [jwt, 'header:x-client']}}
 ";
 
-/// Each rule has a route of its name.
+/// The rules under test. Each rule applies to a route with the same name.
 const RULES: [(&str, &str); 12] = [
     (
         "tiers",
@@ -115,12 +115,12 @@ async fn restart_all(cluster: &mut Cluster) {
 struct RuleClient {
     rule: &'static str,
     consumer: &'static str,
-    /// The index in [`JWTS_BY_PLAN`] of its last request.
+    /// The index in [`JWTS_BY_PLAN`] of the token that the client sent in its last request.
     plan_index: usize,
 }
 
 impl RuleClient {
-    /// The name that an operator looks up.
+    /// Returns the name by which an operator looks up this client.
     fn lookup_name(&self) -> &'static str {
         match (self.rule, self.consumer) {
             ("claims" | "shared", _) => "ann",
@@ -131,7 +131,7 @@ impl RuleClient {
         }
     }
 
-    /// The name that an operator changes.
+    /// Returns the name by which an operator overrides this client's limits.
     fn override_client_name(&self) -> String {
         match self.rule {
             "pair" => format!("consumer {} + /pair", self.consumer),
@@ -421,7 +421,7 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
 async fn an_export_has_the_served_hits_whatever_the_limits() {
     let paid = "overrides: [{name: paid, for: 'group:paid', rate: 1/day, burst: 9}]";
     let cost = "windows: 9/year, shadow: true, report: true, hits: {request_header: x-cost";
-    // The keys of each rule, and the tier, usage and limit after four requests.
+    // Each case has a rule's name and YAML fields, and the expected tier, usage and limit after four requests.
     let cases = [
         (
             "shadow",

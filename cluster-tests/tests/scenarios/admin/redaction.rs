@@ -1,9 +1,9 @@
-//! The output of a running node has no configured secret, and no client data that is not text.
+//! The output of a running node contains no configured secrets and no non-text client data.
 
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
-/// How every secret begins here.
+/// The prefix of every secret in these tests.
 const SECRET_PREFIX: &str = "hush";
 
 const CONFIG: &str = "
@@ -35,7 +35,7 @@ async fn no_route_of_the_admin_api_and_no_line_of_a_log_has_a_secret() {
         panic!("a cluster of one")
     };
     assert_eq!(Client::new("anybody").get(node).await.status, 200);
-    // A configuration that is refused is told of line by line.
+    // The errors for a rejected configuration refer to individual lines, and must not reveal secrets.
     cluster.write_config(
         &CONFIG
             .replace("hush-header", "hush-héader")

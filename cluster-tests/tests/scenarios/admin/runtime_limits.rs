@@ -8,7 +8,7 @@ use cluster_tests::cluster::bounded::{
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 
-/// Runs `weir limits` against `node`, and gives what it prints.
+/// Runs `weir limits` against `node`, and returns its output.
 async fn run_weir_limits(node: &Node, args: &[&str]) -> Result<String, String> {
     let admin = node.admin_address().to_string();
     let args: Vec<String> = ["limits", "--admin", &admin]
@@ -49,7 +49,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
         .await;
     assert_eq!(tally.admitted(), 2, "the hits before count");
 
-    // The node that it was set on is replaced, and another one joins.
+    // Replace the node on which the limit was set, and add another node.
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
     cluster.add_node();
@@ -86,7 +86,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
         .await;
     assert_eq!(tally.admitted(), 5);
 
-    // Amended, listed, taken back.
+    // Extend the runtime change, list it, and then remove it.
     let said = run_weir_limits(&cluster.nodes[3], &["set", "default", "2/day", "--keep"]).await;
     assert!(
         said.as_ref()
@@ -206,7 +206,7 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     assert_eq!(client.send_round_robin(&cluster.nodes, 3).await.admitted(), 0);
     assert_eq!(other.send_round_robin(&cluster.nodes, 3).await.admitted(), 0);
 
-    // Old counts do not come back with a node that learns everything from its peers.
+    // A restarted node gets all its state from its peers. This must not restore the counts from before the reset.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.await_formed().await;
@@ -218,11 +218,11 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
         .await
         .unwrap();
     let top: Value = serde_json::from_str(&top).unwrap();
-    // The other client alone.
+    // Only the client that was not reset is listed.
     assert_eq!(top.as_array().map(Vec::len), Some(1), "{top}");
 }
 
-/// Waits until every node counts `total` hits of the client of `key`.
+/// Waits until every node reports `total` hits for the client with `key`.
 async fn await_hits_on_all_nodes(cluster: &Cluster, key: &Value, total: u64) {
     wait_until("every node has heard of the hit", DEADLINE, async || {
         for node in &cluster.nodes {

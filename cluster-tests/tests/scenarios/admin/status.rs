@@ -1,4 +1,4 @@
-//! What an operator sees of a cluster, from any of its nodes.
+//! Tests the cluster status that an operator can query from any node.
 
 use std::process::Output;
 
@@ -15,7 +15,7 @@ async fn run_weir(node: &Node, args: &'static str) -> Output {
     command.await.expect("the command runs")
 }
 
-/// What it prints, where it succeeds.
+/// Runs `weir` with `args` against `node`, and returns its standard output. The command must succeed.
 async fn weir_stdout(node: &Node, args: &'static str) -> String {
     let output = run_weir(node, args).await;
     assert!(output.status.success(), "weir {args}: {output:?}");
@@ -140,7 +140,7 @@ async fn of_clients_at_their_limit_the_one_that_goes_on_asking_comes_first() {
             .await;
         assert_eq!(tally.admitted(), 0);
     }
-    // It has admitted none of them, and knows their names all the same.
+    // This node knows the clients' names although it has admitted none of their requests.
     let ranking = cluster.nodes[1]
         .fetch_admin_json("/v1/limits?sort=share")
         .await

@@ -60,7 +60,7 @@ async fn weir_mode_refuses_a_mode_that_does_not_exist() {
     );
 }
 
-/// How many of nine requests pass, each of which every node hears of before the next.
+/// Sends nine requests and returns the number admitted. Each request is replicated to all nodes before the next is sent.
 async fn count_admitted_of_nine_requests(cluster: &Cluster, client: &mut Client) -> u64 {
     let tally = client
         .send_round_robin_awaiting_replication(cluster, &cluster.nodes, 9)
@@ -68,7 +68,7 @@ async fn count_admitted_of_nine_requests(cluster: &Cluster, client: &mut Client)
     tally.admitted()
 }
 
-/// Switches by `weir mode` at the last node; the command returns when every node follows.
+/// Switches the sync mode by running `weir mode` against the last node. The command returns once every node uses the new mode.
 async fn switch(cluster: &Cluster, mode: &'static str) {
     let admin = cluster
         .nodes

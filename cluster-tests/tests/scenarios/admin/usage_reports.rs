@@ -1,4 +1,5 @@
-//! A usage report names its gaps, a confirmed change is on disk, and a start destroys no file.
+//! Tests that usage reports warn about missing data, that confirmed changes are on disk, and that starting a node destroys no
+//! file.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -101,7 +102,8 @@ impl UsageReportCluster {
         }
     }
 
-    /// Checks the export of every node: its `rows`, and that it is complete or has a warning that contains `gap`.
+    /// Asserts that the usage export of every node has `rows`. With `gap`, the export must have a warning that contains that
+    /// text. Without it, the export must be complete.
     async fn assert_usage_export(&self, flags: &str, rows: &str, gap: Option<&str>) {
         let command = format!("usage --format json --require-complete {flags}");
         for node in &self.cluster.nodes {

@@ -1,7 +1,8 @@
-//! Every export equals the upstream's count or is marked incomplete, and only a crash or a stop of all nodes marks one.
+//! Every usage export either equals the upstream's count or is marked incomplete. Only a crash or a stop of all nodes may make
+//! an export incomplete.
 //!
-//! Each seed mixes plan edits, runtime changes, reloads, restarts and period ends under continuous traffic on three nodes. Odd seeds
-//! add crashes and stops of all nodes. `WEIR_SEED` and `WEIR_SCHEDULES` select the first seed and their number.
+//! Each seed mixes plan edits, runtime changes, reloads, restarts and period ends under continuous traffic on three nodes. Odd
+//! seeds add crashes and stops of all nodes. `WEIR_SEED` selects the first seed, and `WEIR_SCHEDULES` the number of seeds.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::Value;
 
 const WINDOW_LENGTH: Duration = Duration::from_secs(6);
-/// A report of the previous window is marked for this long.
+/// The time after the end of a window during which its report may be marked incomplete, in milliseconds.
 const REPORT_INCOMPLETE_GRACE_MS: u64 = 2_000;
 const CLIENTS: [&str; 5] = ["ann", "bob", "cy", "dee", "eve"];
 const PLANS: [&str; 3] = ["free", "pro", "top"];
@@ -38,11 +39,11 @@ enum Step {
     CrashAll,
 }
 
-/// A request, with its times in Unix milliseconds. It is counted between `sent` and `arrived`.
+/// A request, with its times in Unix milliseconds. A node counts it between `sent_at_ms` and `upstream_arrival_ms`.
 struct Request {
     client: &'static str,
     sent_at_ms: u64,
-    /// At the upstream.
+    /// The time at which the request reached the upstream, if it did.
     upstream_arrival_ms: Option<u64>,
     is_in_flight: bool,
 }
@@ -124,10 +125,10 @@ struct Run {
     random: StdRng,
     has_snapshots: bool,
     requests: Requests,
-    /// Windows that began by this time may be marked.
+    /// Reports may be marked incomplete for windows that began at or before this time, in Unix milliseconds.
     reports_incomplete_until_ms: u64,
     step_log: Vec<String>,
-    /// The exports that were complete, those among them of a finished window, and those that were marked.
+    /// The numbers of complete exports, of complete exports of a finished window, and of incomplete exports.
     export_counts_by_outcome: [u32; 3],
 }
 
@@ -218,7 +219,7 @@ impl Run {
             let page = node
                 .fetch_admin_json(&format!("/v1/usage?rule=plan&period=6s&window={which}"))
                 .await?;
-            // The window must be known, and a busy machine can delay a peer's answer.
+            // Retry if the window ended during the export, or if a peer answered too late on a busy machine.
             if window.remaining_ms() == 0 || page["warnings"].to_string().contains("export again") {
                 return Err(page.to_string());
             }
@@ -266,8 +267,8 @@ impl Run {
         self.export_counts_by_outcome[1] += u32::from(which == "previous");
     }
 
-    /// Returns the hits of `client` in `window` that an export must and may have. They differ only by the requests that were in
-    /// flight at a boundary of the window, or since the export `began`.
+    /// Returns the minimum and maximum hits that an export may report for `client` in `window`. The two differ by the requests
+    /// that were in flight at a window boundary, or at any time since the export `began`.
     fn expected_hits_range(&self, client: &str, window: Window, began: u64) -> (u64, u64) {
         let (start, end, mut counts) = (window.start_ms, window.next().start_ms, (0, 0));
         let requests = self.requests.lock().expect("no holder panics");
@@ -343,7 +344,7 @@ async fn run_random_scenario(seed: u64) {
         random,
         has_snapshots,
         requests,
-        // The first start cannot be told from a restart without snapshots.
+        // A node cannot distinguish its first start from a restart without snapshots.
         reports_incomplete_until_ms: clock::now_unix_ms(),
         step_log: vec![format!("WEIR_SEED={seed}")],
         export_counts_by_outcome: [0; 3],

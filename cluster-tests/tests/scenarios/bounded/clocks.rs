@@ -31,8 +31,8 @@ async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
     await_clock_offset(&cluster, "b", 100..=300).await;
 }
 
-/// The promise does not hold for such clocks; what must hold is that nothing fails, that an operator sees it, and that
-/// the excess is what the documentation says: one more limit at most.
+/// Bounded mode does not guarantee the limit when clock skew exceeds the tolerance. Even so, no node may fail, the skew must be
+/// reported, and at most twice the limit may be admitted, as documented.
 #[tokio::test]
 async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster_tests::require!(FakeTime);
@@ -42,7 +42,7 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
         .await;
     let window = Window::current(WINDOW).next();
     let tally = flood_two_windows(&cluster, window).await;
-    // A node that comes back with another clock is what the rule about starts protects from, up to the skew.
+    // Restart a node with a different clock offset. The startup wait protects against this only up to the tolerated skew.
     cluster.nodes[1].kill();
     cluster.nodes[1].set_environment(skewed_clock_env(-2.0));
     cluster.nodes[1].start();
@@ -71,8 +71,8 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     await_clock_offset(&cluster, "b", -3_000..=-skew).await;
 }
 
-/// Started half a second before a window in which nobody can have a share yet, so that nearly the whole of it and the
-/// start of the next are waited for: the worst instant to start at.
+/// Starts the nodes at the worst time, about half a second before a window begins. No node can have a share of that window, so
+/// the nodes must wait until the following window has started.
 #[tokio::test]
 async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_windows() {
     const WINDOW: Duration = Duration::from_secs(10);
@@ -100,7 +100,7 @@ async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_window
     assert!(took <= 12_000, "{took} ms");
 }
 
-/// Several times the limit in all windows that the nodes see during `window` and the one after it.
+/// Sends several times the limit throughout `window` and the following window, and returns the response counts.
 async fn flood_two_windows(cluster: &Cluster, window: Window) -> Tally {
     let both = Window {
         length_ms: 2 * window.length_ms,

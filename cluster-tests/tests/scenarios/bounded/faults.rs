@@ -1,4 +1,4 @@
-//! Bounded mode while nodes crash and the network is cut: never more than the limit.
+//! Bounded mode never admits more than the limit during crashes and network partitions.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use cluster_tests::{Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 const WINDOW: Duration = Duration::from_secs(6);
 const HIT_LIMIT: u64 = 100;
 
-/// Two clients at each node, each of which asks twenty times a second at most: the limit is spent in about a second,
-/// and on a busy machine still within the window.
+/// The pause between a client's requests, which allows about twenty per second. With two clients per node, the limit is used up
+/// in about a second, and within the window even on a busy machine.
 const REQUEST_PAUSE: Duration = Duration::from_millis(48);
 
 #[tokio::test]
@@ -28,7 +28,7 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
     cluster.nodes[2].start();
     cluster.nodes[2].await_ready().await;
     let tally = load.await.expect("the load does not panic");
-    // What the crashed node held is lost, and nothing else.
+    // Only the tokens of the crashed node are lost.
     let admitted = verified_admitted_count(&cluster, "crash", &tally, HIT_LIMIT, window);
     assert!(
         admitted >= HIT_LIMIT * 6 / 10,
@@ -58,8 +58,8 @@ async fn a_partition_of_two_and_two_admits_no_more_than_the_limit() {
     run_partition_scenario(4, &[&[0, 1], &[2, 3]]).await;
 }
 
-/// Cuts the network in mid-window, goes on through the next window, mends it in the middle of that, and looks that
-/// every node has a share again soon.
+/// Partitions the network in the middle of one window, and heals it in the middle of the next. Checks that every node soon has
+/// a share again.
 async fn run_partition_scenario(nodes: usize, islands: &[&[usize]]) {
     let cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
         .node_count(nodes)
@@ -74,7 +74,7 @@ async fn run_partition_scenario(nodes: usize, islands: &[&[usize]]) {
     await_admitted_count(&cluster, "cut", HIT_LIMIT / 4).await;
     cluster.network().partition(islands);
     let tally = load.await.expect("the load does not panic");
-    // Every side has clients, which spend what it holds.
+    // Each side of the partition has clients that use up its tokens.
     assert_limit_used(
         verified_admitted_count(&cluster, "cut", &tally, HIT_LIMIT, window),
         HIT_LIMIT,
@@ -105,12 +105,12 @@ async fn run_partition_scenario(nodes: usize, islands: &[&[usize]]) {
     );
 }
 
-/// Several times the limit, at all nodes, until the window is nearly over.
+/// Builds a flood that sends several times the limit to all nodes until `window` is nearly over.
 fn build_flood(cluster: &Cluster, identity: &str, window: Window) -> Flood {
     Flood::new(identity, cluster.proxy_addresses(), window).request_pause(REQUEST_PAUSE)
 }
 
-/// Waits until so much was admitted to `identity`.
+/// Waits until at least `admitted` requests of `identity` have been admitted.
 async fn await_admitted_count(cluster: &Cluster, identity: &str, admitted: u64) {
     let what = format!("{admitted} requests of {identity} are admitted");
     wait_until(&what, DEADLINE, async || {

@@ -1,4 +1,4 @@
-//! What an operator does with a bounded cluster: run one node or two, lose one for good, scale to zero and back.
+//! Operational scenarios in bounded mode: running one or two nodes, losing a node permanently, and scaling to zero and back.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use hyper::StatusCode;
 const WINDOW: Duration = Duration::from_secs(6);
 const HIT_LIMIT: u64 = 100;
 
-/// It knows of nobody who could have spent anything, so it need not wait for the hour to end.
+/// A single node knows of no peer that could have spent tokens, so it need not wait for the hourly window to end.
 #[tokio::test]
 async fn a_single_node_serves_at_once_and_admits_exactly_the_limit() {
     let cluster = bounded_cluster_builder(5, WINDOW)
@@ -25,7 +25,7 @@ async fn a_single_node_serves_at_once_and_admits_exactly_the_limit() {
     assert_eq!(cluster.upstream.request_count("client"), 5);
 }
 
-/// The share of a crashed member is nobody's until an operator says that it will not return.
+/// The share of a crashed node stays unused until an operator removes that node from the roster.
 #[tokio::test]
 async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once_that_is_forgotten() {
     let mut cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
@@ -67,7 +67,8 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
     );
 }
 
-/// Nobody is left to say what was spent, so nothing of the window is: nodes that start take later ones only.
+/// After all nodes restart, none knows how many tokens of the current window were spent. They therefore take shares only of
+/// later windows.
 #[tokio::test]
 async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     const WINDOW: Duration = Duration::from_secs(10);
@@ -112,7 +113,7 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     );
 }
 
-/// While a crashed member may still hold rights, who joins has no share, and lives on what others grant.
+/// While a crashed node may still hold tokens, a joining node has no share. It uses only tokens that other nodes grant to it.
 #[tokio::test]
 async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotten() {
     let mut cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW).start().await;
@@ -152,7 +153,7 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
     status_tells("c is unreachable and was removed from the roster").await;
 }
 
-/// `weir roster ARGS` at the first node.
+/// Runs `weir roster` with `args` against the first node.
 async fn run_weir_roster(cluster: &Cluster, args: &'static [&'static str]) {
     let admin = cluster.nodes[0].admin_address().to_string();
     let command = move || binary::run_weir(&[&["roster"], args, &["--admin", &admin]].concat());
@@ -162,7 +163,7 @@ async fn run_weir_roster(cluster: &Cluster, args: &'static [&'static str]) {
     assert!(output.status.success(), "weir roster {args:?}: {output:?}");
 }
 
-/// Several times the limit, at every node that runs.
+/// Sends several times the limit to the running nodes, and returns the response counts.
 async fn flood_running_nodes(cluster: &Cluster, identity: &str, window: Window) -> Tally {
     let running = cluster.nodes.iter().filter(|node| node.is_started());
     let flood = Flood::new(

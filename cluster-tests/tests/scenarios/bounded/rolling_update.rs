@@ -10,8 +10,8 @@ use cluster_tests::{DEADLINE, Flood, wait_until};
 const WINDOW: Duration = Duration::from_secs(20);
 const HIT_LIMIT: u64 = 500;
 
-/// Rights of a node that leaves go to its heir, those of a node that returns come from its peers: so the limit is
-/// spent all the same, although no process lives through the window.
+/// A departing node hands its tokens to its successor, and a restarted node gets tokens from its peers. The full limit is
+/// therefore admitted, although no process runs for the whole window.
 #[tokio::test]
 async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses_it() {
     let mut cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW).start().await;
@@ -19,7 +19,7 @@ async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses
         .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
         .await
         .next();
-    // Three times the limit over the whole window, so that most of it is unspent while nodes go.
+    // Spread three times the limit over the whole window, so that most tokens are still unspent when the nodes restart.
     let flood = Flood::new("rolling", cluster.proxy_addresses(), window)
         .client_count(12)
         .request_pause(Duration::from_millis(160));
@@ -47,7 +47,7 @@ async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses
     cluster.await_formed().await;
 }
 
-/// Waits until so much was admitted, and gives how much it is.
+/// Waits until at least `enough` requests have been admitted, and returns the actual count.
 async fn await_admitted_count(upstream: &cluster_tests::Upstream, enough: u64) -> u64 {
     wait_until("the load is under way", DEADLINE, async || {
         match upstream.request_count("rolling") {

@@ -1,4 +1,5 @@
-//! Bounded mode on a healthy cluster: never more than the limit, nearly all of it, wherever requests arrive.
+//! In a healthy cluster, bounded mode admits nearly the whole limit and never more, regardless of which nodes receive the
+//! requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,10 +15,11 @@ use rand::{Rng as _, SeedableRng as _};
 const WINDOW: Duration = Duration::from_secs(6);
 const LIMIT: u64 = 100;
 
-/// Thirty times the limit: in one window even a busy machine asks for all of it.
+/// The number of requests to send. It is thirty times the limit, so that even a busy machine uses up the limit within one
+/// window.
 const OFFERED_REQUEST_COUNT: usize = 3_000;
 
-/// The burst begins in the very millisecond in which the window does, when no node has decided yet.
+/// The burst begins in the first millisecond of the window, before any node has determined its share.
 #[tokio::test]
 async fn a_burst_at_the_start_of_a_window_over_all_nodes_is_admitted_up_to_the_limit() {
     let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
@@ -52,7 +54,7 @@ async fn skewed_traffic_is_admitted_up_to_the_limit() {
     );
 }
 
-/// What three nodes do, ten do as well: evenly loaded, by rank (Zipf), and one alone.
+/// Ten nodes admit the whole limit under three distributions of requests: uniform, Zipf, and all on one node.
 #[tokio::test]
 async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     const LIMIT: u64 = 200;
@@ -77,7 +79,8 @@ async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     }
 }
 
-/// Of a limit of 5, two nodes hold two rights and one holds one: whoever asks finds all five all the same.
+/// With a limit of 5, two nodes hold two tokens each and the third holds one. A client can use all five through any of the
+/// nodes.
 #[tokio::test]
 async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_are_asked() {
     let cluster = bounded_cluster_builder(5, WINDOW).start().await;
@@ -94,7 +97,7 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
     ];
     let mut window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     for (number, order) in orders.into_iter().enumerate() {
-        // No client meets the end of its window.
+        // Make sure that the window does not end while a client is sending.
         if window.remaining_ms() < window.length_ms / 2 {
             window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
         }
@@ -105,7 +108,7 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
     }
 }
 
-/// A denial is known by all as soon as everything is spent: the last of many is denied like the first.
+/// Once the whole limit has been used through one node, every node denies further requests.
 #[tokio::test]
 async fn what_was_spent_elsewhere_is_denied_everywhere() {
     let cluster = bounded_cluster_builder(5, WINDOW).start().await;
@@ -129,7 +132,7 @@ async fn what_was_spent_elsewhere_is_denied_everywhere() {
     }
 }
 
-/// Sends `requests` requests over `clients` connections to `nodes` from the start of a window, and gives how many were
+/// Sends `requests` requests over `clients` connections to `nodes`, beginning at the start of a window. Returns the number
 /// admitted.
 async fn flood_and_count_admitted(
     cluster: &Cluster,
@@ -150,7 +153,7 @@ async fn flood_and_count_admitted(
     verified_admitted_count(cluster, identity, &tally, limit, window)
 }
 
-/// One request after the other, at the nodes that `order` names.
+/// Sends one request to each node index in `order`, sequentially.
 async fn send_in_node_order(cluster: &Cluster, identity: &str, order: &[usize]) -> Tally {
     let mut client = Client::new(identity);
     let mut tally = Tally::default();

@@ -1,4 +1,4 @@
-//! Consumers are the same to every node, and their keys change without a restart.
+//! All nodes have the same consumers, and API keys can change without a restart.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use hyper::StatusCode;
 
 const HIT_LIMIT: u64 = 9;
 
-/// An API key as an operator makes one: for the client, and for the configuration.
+/// Generates an API key as an operator would. Returns the key for the client and its hash for the configuration.
 fn generate_api_key_and_hash() -> (String, String) {
     let output = binary::run_weir(&["keygen", "api-key"]);
     let text = String::from_utf8(output.stdout).expect("a key is text");

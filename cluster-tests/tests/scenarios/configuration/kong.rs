@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 const KONG_EXAMPLE_YAML: &str = include_str!("../../../../docs/examples/kong.yml");
 const CONVERTED_KONG_YAML: &str = include_str!("../../../../docs/examples/from-kong.yaml");
 
-/// Enough of a minute for a run, so that all of it falls in one window.
+/// The time that must remain in the current minute, so that the whole test falls in one window.
 const TEST_TIME_BUDGET_MS: u64 = 25_000;
 
 async fn await_window_with_time_left() {
@@ -22,7 +22,8 @@ async fn await_window_with_time_left() {
     }
 }
 
-/// `GET path` through the nodes in turn; before the next, every node knows of what `rule` admitted, if one is given.
+/// Sends `count` requests for `path` round robin over the nodes. If `rule` is given, waits after each request until every node
+/// has counted the admitted requests under that rule.
 async fn get_round_robin(
     cluster: &Cluster,
     path: &str,
@@ -129,7 +130,7 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
     }
 }
 
-/// The answer to `GET path`, byte for byte.
+/// Sends `GET path` and returns the unparsed response.
 async fn fetch_raw_response(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).await.expect("the node listens");
     let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
@@ -193,7 +194,7 @@ async fn the_flag_replaces_the_policy_and_a_changed_file_is_taken_up() {
             .await
             .map_err(|error| format!("{error:#}"))?
             .status;
-        // The limit is used up, and counts stay.
+        // Counts survive the reload, so the limit is still used up.
         if status == StatusCode::TOO_MANY_REQUESTS {
             Ok(())
         } else {

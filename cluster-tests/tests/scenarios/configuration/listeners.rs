@@ -1,4 +1,4 @@
-//! Ports come and go, and certificates change, while a node serves.
+//! Listen ports and certificates change while a node is serving.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use super::reload::reload_and_await_outcome;
 use crate::lifecycle::shutdown::await_connection_refused;
 
-/// One node that listens where `config` says.
+/// Starts a single node that takes its listen addresses from `config`.
 async fn start_single_node(config: &Value) -> Cluster {
     let builder = Cluster::with_limit(1)
         .without_rate_limit()
@@ -42,7 +42,7 @@ async fn fetch_status_code(address: SocketAddr, path: &str) -> StatusCode {
         .status
 }
 
-/// Where the node says that clients can connect.
+/// Returns the listeners that the node reports.
 async fn reported_listeners(node: &Node) -> Value {
     node.fetch_admin_json("/v1/config")
         .await
@@ -103,7 +103,7 @@ async fn a_port_that_a_reload_removes_takes_nobody_new_and_answers_what_is_in_fl
     assert_eq!(answer.headers["connection"], "close");
     assert_eq!(fetch_status_code(stays, "/").await, StatusCode::OK);
 
-    // The port is free again, for this node too.
+    // The port has been released, so the node can bind it again.
     reload_with_config(&cluster, &json!({ "listen": [stays, goes] }), "applied", 2).await;
     assert_eq!(fetch_status_code(goes, "/").await, StatusCode::OK);
 }
@@ -140,7 +140,7 @@ async fn a_certificate_in_the_file_changes_for_new_connections_and_open_ones_go_
     assert!(!seen.contains("PRIVATE KEY"), "{seen}");
 }
 
-/// Connects to who proves to be `a.test` by this very certificate.
+/// Opens a TLS connection to `address` with the server name `a.test`, trusting only the certificate `trusted`.
 async fn connect_tls(
     address: SocketAddr,
     trusted: &CertificateDer<'static>,

@@ -74,7 +74,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
     const IDENTITY: &str = Traffic::CLIENT_IDENTITY;
     let edition = |number: u32| {
         let hidden = number % 2 == 1;
-        // What counts is the same in all of them.
+        // All versions of the configuration use the same rule name, client header and period.
         let rule = format!(
             "rules: [{{name: r, by: 'header:x-client', windows: [{}/year]}}]\n",
             50_000_000 + number
@@ -91,7 +91,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
     let mut traffic = Traffic::start(3, service.endpoints());
     let (mut applied, mut refused) = (0, 0);
     while applied < RELOADS {
-        // One file of ten is broken.
+        // Every tenth configuration file is invalid.
         let (outcome, count) = if (applied + refused) % 10 == 9 {
             cluster.write_config(&format!("{}routes: nowhere\n", edition(applied + 1)));
             refused += 1;
@@ -115,7 +115,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
             seen.answered_count(),
             seen.opened_connection_count()
         );
-        // No connection was closed for it.
+        // The reloads closed no connection.
         assert!(
             *kind == ClientKind::NewConnection || seen.opened_connection_count() == 3,
             "{kind:?}"
@@ -136,7 +136,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
 async fn a_file_that_changes_is_taken_up_where_that_was_asked_for() {
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
     let at = |name: &str| folder.path().join(name);
-    // As the kubelet mounts a ConfigMap, and changes it: by another target for one symlink.
+    // Update the file as the kubelet updates a mounted ConfigMap, by changing the target of one symlink.
     let publish = |version: u32, yaml: &str| {
         let name = format!("..v{version}");
         fs::create_dir(at(&name)).expect("it is writable");
@@ -165,20 +165,20 @@ async fn a_file_that_changes_is_taken_up_where_that_was_asked_for() {
     publish(4, "limits: {hide_headers: false}\n");
     await_reload_count(node, "applied", 2).await;
     assert_eq!(client.get(node).await.remaining_hits(), Some(996));
-    // What was refused was refused once.
+    // The invalid file was rejected only once.
     assert_eq!(
         node.fetch_metric(RELOADS_METRIC, "outcome=\"refused\"").await,
         Ok(1.0)
     );
 }
 
-/// Sends SIGHUP, and waits until so many reloads have ended in `outcome`.
+/// Sends SIGHUP, and waits until `count` reloads have ended in `outcome`.
 pub(super) async fn reload_and_await_outcome(node: &Node, outcome: &str, count: u32) {
     node.reload();
     await_reload_count(node, outcome, count).await;
 }
 
-/// Waits until so many reloads have ended in `outcome`.
+/// Waits until `count` reloads have ended in `outcome`.
 async fn await_reload_count(node: &Node, outcome: &str, count: u32) {
     let label = format!("outcome=\"{outcome}\"");
     let what = format!("node {}: reload {count} is {outcome}", node.id());
@@ -191,7 +191,7 @@ async fn await_reload_count(node: &Node, outcome: &str, count: u32) {
     .await;
 }
 
-/// Waits until both say that the other has the same configuration, or has not.
+/// Waits until `a` and `b` both report that their configurations match, or that they differ if `expected` is false.
 async fn await_config_agreement(a: &Node, b: &Node, expected: bool) {
     for node in [a, b] {
         let what = format!("node {} sees the configuration of the other", node.id());

@@ -1,4 +1,4 @@
-//! Nodes that speak an old frame version and this one, in one cluster.
+//! Nodes with an old frame version and nodes with the current version work together in one cluster.
 
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
@@ -6,7 +6,7 @@ use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_gone() {
     let mut cluster = Cluster::with_limit(30).node_count(2).start().await;
     await_frame_version(&cluster, 3).await;
-    // What a node of the previous release is to the others.
+    // Simulate a node of the previous release.
     cluster.add_node_with_args(&["--frame-version", "1"]);
     cluster.await_formed().await;
     await_frame_version(&cluster, 1).await;
@@ -17,7 +17,7 @@ async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_go
         .await;
     assert_eq!(mixed.admitted(), 12);
 
-    // A rolling update: it goes, and a node of this version comes.
+    // Simulate a rolling update: replace the old node with one of the current version.
     cluster.nodes[2].terminate();
     assert!(cluster.nodes[2].await_exit().await.success());
     cluster.nodes.truncate(2);

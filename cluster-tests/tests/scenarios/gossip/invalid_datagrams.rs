@@ -11,11 +11,11 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngCore as _, SeedableRng as _};
 
-/// Datagrams of each kind, to each node.
+/// The number of datagrams of each kind that are sent to each node.
 const DATAGRAMS_PER_KIND: usize = 400;
 
-/// How many datagrams go out before the node is heard again, so that its receive buffer does not
-/// overflow and hide what it would have done.
+/// The number of datagrams to send before waiting for the node to answer a health check. Without the wait, its receive buffer
+/// could overflow and the datagrams would go untested.
 const DATAGRAMS_PER_BURST: usize = 20;
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
     assert_forged_datagrams_dropped(&mut cluster, &stranger, forge, DATAGRAMS_PER_KIND as f64 * 0.9).await;
 }
 
-/// Without a key anybody can write a valid envelope; what is inside must still hurt nobody.
+/// Without a gossip key, any sender can produce a valid envelope. An invalid payload inside it must have no effect.
 #[tokio::test]
 async fn garbage_in_a_valid_open_envelope_changes_nothing() {
     let stranger = ExternalSender::new().await;
@@ -73,8 +73,8 @@ async fn garbage_in_a_valid_open_envelope_changes_nothing() {
     assert_forged_datagrams_dropped(&mut cluster, &stranger, forge, 0.0).await;
 }
 
-/// Uses 12 of 30, throws datagrams at every node, and uses the rest: exactly 18. Every node has
-/// then dropped and counted at least `drops_min` of them.
+/// Uses 12 hits of a limit of 30, sends forged datagrams to every node, and asserts that exactly 18 more hits are admitted.
+/// Every node must also report at least `drops_min` dropped datagrams.
 async fn assert_forged_datagrams_dropped(
     cluster: &mut Cluster,
     stranger: &ExternalSender,
@@ -119,7 +119,7 @@ async fn assert_forged_datagrams_dropped(
             node.read_log()
         );
     }
-    // The metric follows the socket by up to a tenth of a second.
+    // The metric is updated up to 100 ms after a datagram arrives.
     wait_until("the datagrams are dropped and counted", DEADLINE, async || {
         let after = dropped_datagrams_per_node(cluster).await;
         let fewest = after

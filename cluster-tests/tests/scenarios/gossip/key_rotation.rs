@@ -1,5 +1,5 @@
-//! The gossip key rotates on live processes: added everywhere, promoted everywhere, the old one removed
-//! everywhere, and not one datagram is refused.
+//! Rotates the gossip key on running nodes without any datagram being rejected. All nodes add the new key, then promote it, and
+//! then remove the old key.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -12,8 +12,7 @@ use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 use hyper::StatusCode;
 use tokio::task::JoinHandle;
 
-/// A mounted Secret as the kubelet keeps it: the file is a link through `..data`, which is replaced as a
-/// whole.
+/// A Secret volume in the kubelet's layout. The file is a symlink through `..data`, which is replaced atomically.
 struct MountedSecret {
     directory: PathBuf,
     revision: u32,
@@ -79,7 +78,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
                 }
             })
             .await;
-            // In every state between two steps all hear each other.
+            // The nodes can communicate after every step of the rotation.
             admitted += client
                 .send_round_robin_awaiting_replication(&cluster, &cluster.nodes, 3)
                 .await
@@ -104,7 +103,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
         assert_eq!(dropped.expect("/metrics answers"), 0.0, "at node {}", node.id());
     }
 
-    // Whoever missed the rotation is outside, and named.
+    // A node that has only the old key cannot join, and its datagrams are reported as dropped.
     let late = MountedSecret::new(&directory.path().join("late"), &[&old]).file();
     let late = late.to_str().expect("a plain path");
     cluster
@@ -125,8 +124,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
     await_peers(&cluster.nodes[3], &[] as &[&str]).await;
 }
 
-/// Requests without a pause, by one client after the other, so that counts are on their way at each
-/// change of a key.
+/// Continuous requests from a sequence of clients, so that counts are being replicated during each key change.
 struct BackgroundLoad {
     is_stopped: Arc<AtomicBool>,
     client_task: JoinHandle<Vec<(String, u64)>>,
@@ -159,7 +157,7 @@ impl BackgroundLoad {
         }
     }
 
-    /// Stops, and tells how many requests of each client were admitted.
+    /// Stops the load, and returns the number of admitted requests of each client.
     async fn stop(self) -> Vec<(String, u64)> {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.client_task.await.expect("every request was answered")

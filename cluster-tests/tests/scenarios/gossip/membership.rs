@@ -144,8 +144,8 @@ async fn an_open_node_is_refused_by_a_sealed_cluster() {
     assert_last_node_excluded(cluster, "protection_mismatch").await;
 }
 
-/// The last node is no part of the cluster of the others: nobody lists it, its datagrams are counted
-/// under `reason`, and counts do not cross.
+/// Asserts that the last node is excluded from the cluster. No other node lists it as a peer, its datagrams are counted as
+/// dropped for `reason`, and it shares no counts with the cluster.
 async fn assert_last_node_excluded(mut cluster: Cluster, reason: &str) {
     let outsider = cluster.nodes.pop().expect("there are nodes");
     let label = format!("reason=\"{reason}\"");

@@ -5,7 +5,8 @@ use std::fs;
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 
-/// How many datagrams go out before the node is heard again, so that its receive buffer does not overflow.
+/// The number of datagrams to send before waiting for the node to answer a health check, so that its receive buffer does not
+/// overflow.
 const DATAGRAMS_PER_BURST: usize = 20;
 
 #[tokio::test]
@@ -20,7 +21,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
         .start()
         .await;
 
-    // What is in force for a while is told in full to a node that restarts.
+    // Make temporary runtime changes. Peers send them in full to a restarted node, so the recording will contain them.
     run_weir(&cluster.nodes[0], &["mode", "local"]).await;
     run_weir(&cluster.nodes[0], &["limits", "set", "default", "1000/year"]).await;
     cluster.proxy().start_recording();
@@ -31,7 +32,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
     run_weir(&cluster.nodes[1], &["mode", "gossip"]).await;
     run_weir(&cluster.nodes[1], &["limits", "unset", "default"]).await;
 
-    // One node goes, and the others start anew. The old key still opens, or the recording would be of no use.
+    // Remove one node and restart the others. Keep the old key, so that the recorded datagrams can still be decrypted.
     fs::write(keys.path(), [new, old].concat()).expect("the file is writable");
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.truncate(2);
@@ -52,7 +53,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
             .filter(|recorded| recorded.to == node.gossip_address())
             .count();
         assert!(told > 20, "{told} datagrams to node {}", node.id());
-        // All but the few by which nodes greet each other.
+        // All replayed datagrams are rejected, except for a few handshake datagrams.
         wait_until("the recording is refused", DEADLINE, async || {
             let refused = node.fetch_metric("weir_gossip_dropped_total", "unproven").await?;
             let all = format!("{refused} of {told}");

@@ -4,7 +4,7 @@ use cluster_tests::cluster::await_peers;
 use cluster_tests::gossip::proxy::ProxyStats;
 use cluster_tests::{Client, Cluster};
 
-/// The size that every path of today's networks carries in one piece.
+/// The largest datagram size that all common network paths carry without fragmentation.
 const UNFRAGMENTED_DATAGRAM_BYTES_MAX: usize = 1_200;
 
 #[tokio::test]
@@ -14,7 +14,7 @@ async fn no_datagram_of_membership_or_counts_is_longer_than_1200_bytes() {
         traffic.datagram_bytes_peak <= UNFRAGMENTED_DATAGRAM_BYTES_MAX,
         "{traffic:?}"
     );
-    // Rows filled their datagrams. Without a key these are 36 bytes shorter than with one.
+    // Counter rows filled the datagrams. Unencrypted datagrams are 36 bytes shorter than encrypted ones.
     assert!(
         traffic.datagram_bytes_peak > UNFRAGMENTED_DATAGRAM_BYTES_MAX * 3 / 4,
         "{traffic:?}"
@@ -29,7 +29,8 @@ async fn membership_goes_in_fragments_where_datagrams_are_set_smaller_than_what_
     assert!(frames > 100 && messages > 10 && fragments > 1, "{traffic:?}");
 }
 
-/// What six nodes say when a seventh joins, and has to be told of all members and of hundreds of rows.
+/// Returns the gossip traffic statistics after a seventh node joins six others. The new node must receive the full membership
+/// and hundreds of counter rows.
 async fn measure_node_join_traffic(args: &[&str]) -> ProxyStats {
     let mut cluster = Cluster::with_limit(10)
         .node_count(6)
@@ -67,7 +68,7 @@ async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
     cluster.proxy().partition(&[c]);
     await_peers(&cluster.nodes[0], &["b"]).await;
     await_peers(&cluster.nodes[2], &[] as &[&str]).await;
-    // 70 remain, and each side lets them through once.
+    // 70 hits remain, and each side of the partition admits all 70.
     let near = client.send_round_robin(&cluster.nodes[..1], 80).await;
     let far = client.send_round_robin(&cluster.nodes[2..], 80).await;
     assert_eq!(
@@ -82,7 +83,7 @@ async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
     let healed = client.send_round_robin(&cluster.nodes, 6).await;
     assert_eq!((healed.admitted(), healed.denied()), (0, 6));
 
-    // Another cut elsewhere, and a node that dies and returns behind it.
+    // Create a different partition, and restart a node while it is in place.
     cluster.proxy().partition(&[a, b]);
     cluster.nodes[1].kill();
     cluster.nodes[1].start();

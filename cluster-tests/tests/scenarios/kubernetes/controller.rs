@@ -11,15 +11,15 @@ use cluster_tests::{Client, Cluster, DEADLINE, Network, Node, Upstream, wait_unt
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-/// The first port of the pods that a Gateway gets.
+/// The first port that is assigned to a Gateway on the pods.
 const FIRST_GATEWAY_PORT: u16 = 10_000;
 
-/// Where the API server is.
+/// Returns the address of the fake API server.
 fn api_server_address() -> SocketAddr {
     (Network::BRIDGE_IPV4, 6443).into()
 }
 
-/// Two nodes that go by its objects, each with a copy of its own.
+/// Starts two nodes that are configured from the API server. Each node stores its own copy of the objects in `folder`.
 async fn launch_cluster(folder: &std::path::Path) -> Cluster {
     let path = folder.join("kubeconfig");
     std::fs::write(&path, kubeconfig(api_server_address()).to_string()).expect("the folder is writable");
@@ -40,7 +40,7 @@ async fn launch_cluster(folder: &std::path::Path) -> Cluster {
     builder.start_without_waiting().await
 }
 
-/// A Gateway with a route to `upstream` that has a limit of five.
+/// Creates a Gateway and a route to `upstream` with a rate limit of five requests.
 fn put_gateway_and_route(server: &Server, upstream: SocketAddr) {
     server.put_gateway();
     put_service_endpoints(server, &[upstream]);
@@ -51,7 +51,7 @@ fn put_gateway_and_route(server: &Server, upstream: SocketAddr) {
     server.put_object("LimitPolicy", "shop", "five", limits);
 }
 
-/// Has the Service lead to `pods`, each of which has a port of its own.
+/// Sets the endpoints of the Service to `pods`, each with its own port.
 fn put_service_endpoints(server: &Server, pods: &[SocketAddr]) {
     for place in 0..3 {
         let endpoints: Vec<_> = pods.get(place).into_iter().collect();
@@ -117,7 +117,7 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     })
     .await;
 
-    // What starts while it is away goes by what the one before knew.
+    // A node that starts during an API server outage uses the objects that its previous process saved.
     server.set_down(true);
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
@@ -132,7 +132,7 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     server.set_down(false);
     for host in hosts {
         wait_until("the change is in force", DEADLINE, async || {
-            // Whoever asks often is limited.
+            // Polling can exceed the rate limit, so check only whether the status is 404.
             let found = [
                 fetch_status_code(host, "/").await,
                 fetch_status_code(host, "/moved").await,
@@ -167,7 +167,7 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     let mut traffic = Traffic::start(2, &Endpoints::always_ready(&gateways));
     traffic.await_more_responses(100).await;
     for _ in 0..3 {
-        // The nodes hear of it when it is gone, as they do where the API server is busy.
+        // Stop the pod before its endpoint is removed, as happens when the API server is busy.
         drop(pods.remove(0));
         traffic.await_more_responses(20).await;
         pods.push(Upstream::start_at(Network::BRIDGE_IPV4.into()).await);

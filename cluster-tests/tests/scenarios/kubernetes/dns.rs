@@ -1,6 +1,6 @@
-//! Pods find each other by what a real DNS server lists, whenever and however it lists them.
+//! Pods discover each other through a real DNS server, regardless of when and in what form the records appear.
 //!
-//! The figures that are printed are those of `benches/README.md`. What is asserted leaves a busy machine ten times as long.
+//! The tests print the measurements for `benches/README.md`. The assertions allow ten times as long, for busy machines.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,10 +17,10 @@ use cluster_tests::discovery::pods::{HEADLESS_SERVICE_NAME, IpFamily, PodSetting
 use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
 use hyper::StatusCode;
 
-/// Longest that anything may take here; without a search of its own, chitchat needs a minute.
+/// The timeout for each wait in these tests. Without Weir's own peer discovery, chitchat would need a minute.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Whom to ask is written after the start of some containers, and may change later.
+/// In some containers, `resolv.conf` is written only after the start, and it may change later.
 #[tokio::test]
 async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -50,7 +50,7 @@ async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
     }
 }
 
-/// Whatever keeps pods from asking for each other, they serve, and meet once it is over.
+/// Pods serve requests while DNS is unavailable, and discover each other once it works again.
 #[tokio::test]
 async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -96,7 +96,7 @@ async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
     }
 }
 
-/// The harness's proof that its answers are those of a pod.
+/// Verifies that name resolution on the harness's hosts behaves as it does in a pod.
 #[tokio::test]
 async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -150,8 +150,8 @@ async fn pods_that_start_at_once_see_each_other_at_once() {
     }
 }
 
-/// Until the endpoints of a new Service are known, some servers say that the name does not exist, some that it has no
-/// address; and then a part of the pods may be listed first.
+/// Until the endpoints of a new Service are known, DNS servers report either that the name does not exist or that it has no
+/// address. After that, they may at first list only some of the pods.
 #[tokio::test]
 async fn pods_whose_records_come_late_see_each_other_soon_after() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -172,7 +172,7 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
             .await;
         }
     };
-    // The fourth look is two seconds after the first.
+    // The fourth DNS lookup happens two seconds after the first.
     looked(&pods, 4.0).await;
     pods.dns.publish_empty(HEADLESS_SERVICE_NAME);
     looked(&pods, 6.0).await;
@@ -185,7 +185,7 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
     assert!(took < DISCOVERY_TIMEOUT);
 }
 
-/// As in managed clusters, where CoreDNS keeps an answer for half a minute: also that there is nobody yet.
+/// Simulates managed clusters, where CoreDNS caches responses for 30 seconds, including responses that list no pods.
 #[tokio::test]
 async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_is_nobody() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -228,8 +228,8 @@ async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_
     assert_shared_limit_of_five(&pods).await;
 }
 
-/// Two clusters that began apart, each of which knows nothing of the other: only the search of those who have peers
-/// already brings them together.
+/// Two clusters start separately and do not know of each other. They can merge only because nodes keep querying DNS after they
+/// have found peers.
 #[tokio::test]
 async fn islands_merge_once_dns_shows_both() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -267,7 +267,7 @@ async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
     pods.publish_in_dns(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
     pods.stop(2..3).await;
-    // Its address is somebody else's now, and the record is stale. Nobody was ever at the other address.
+    // Create two stale records: one address now belongs to another cluster, and the other never had a pod.
     pods.move_to_other_cluster(2);
     pods.publish_in_dns(0..4);
     pods.start(2..3);
@@ -308,7 +308,7 @@ async fn the_example_of_a_headless_service_is_one_limit_for_all_pods() {
     assert_shared_limit_of_five(&pods).await;
 }
 
-/// Each of the three pods hears of every hit before the next one.
+/// Asserts that the three pods share one limit of five. Each hit is replicated to all pods before the next request.
 async fn assert_shared_limit_of_five(pods: &Pods) {
     let mut client = Client::new("client");
     for (hit, pod) in (1_u64..=7).zip((0..3).cycle()) {
@@ -329,7 +329,7 @@ async fn assert_shared_limit_of_five(pods: &Pods) {
     }
 }
 
-/// So many records fit into no datagram, and most of them are of pods that are gone.
+/// The DNS response has too many records for one datagram, and most of them refer to pods that no longer exist.
 #[tokio::test]
 async fn long_answers_come_over_tcp() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -343,7 +343,7 @@ async fn long_answers_come_over_tcp() {
     assert_eq!(addresses, Ok(252.0));
 }
 
-/// So many pods of which DNS lists an IPv4 address and an IPv6 address, and the latter.
+/// Creates `count` pods, each listed in DNS with an IPv4 and an IPv6 address. Returns the pods and their IPv6 addresses.
 async fn prepare_dual_stack_pods(count: usize) -> (Pods, Vec<IpAddr>) {
     let settings = PodSettings {
         gossip_listen: "[::]:7946",
@@ -361,18 +361,19 @@ async fn prepare_dual_stack_pods(count: usize) -> (Pods, Vec<IpAddr>) {
     (pods, ipv6)
 }
 
-/// Neither of its addresses may count as somebody to wait for.
+/// A dual-stack pod must not mistake either of its own addresses for a peer to wait for.
 #[tokio::test]
 async fn a_lone_pod_of_both_address_families_waits_for_nobody() {
     cluster_tests::require!(Namespaces, DnsServer);
     let (mut pods, _) = prepare_dual_stack_pods(1).await;
-    // Longer than the test waits: a pod that takes its other address for a peer is not ready in time.
+    // Set a join grace longer than the test's timeout, so that the test fails if the pod mistakes its second address for a
+    // peer.
     pods.nodes[0].set_env_var("WEIR_JOIN_GRACE", Some("5m".to_owned()));
     pods.start(0..1);
     pods.nodes[0].await_ready().await;
 }
 
-/// Only the SRV records know the port, and each target has to be looked up.
+/// The gossip port is available only from the SRV records, and each SRV target needs its own address lookup.
 #[tokio::test]
 async fn srv_records_bring_their_ports() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -387,7 +388,8 @@ async fn srv_records_bring_their_ports() {
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
 }
 
-/// One pod is told its IPv4 address, one its IPv6 address, and one finds out by itself; DNS lists both of each.
+/// One pod is configured with its IPv4 address, one with its IPv6 address, and one detects its address. DNS lists both
+/// addresses of every pod.
 #[tokio::test]
 async fn pods_of_both_address_families_are_one_cluster() {
     cluster_tests::require!(Namespaces, DnsServer);

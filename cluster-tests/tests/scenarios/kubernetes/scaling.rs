@@ -1,4 +1,4 @@
-//! A Deployment is scaled and updated while clients call on: pods come and go, each with a name and an address of its own.
+//! Scales and updates a Deployment while clients keep sending requests. Each pod has its own name and address.
 
 #![expect(
     clippy::disallowed_methods,
@@ -24,9 +24,9 @@ const WINDOW_LENGTH: Duration = Duration::from_secs(5);
 /// Hits that the client may use up in each change of the Deployment.
 const HITS_PER_SCALING_STEP: u64 = 60;
 
-/// The variable that says how many rounds DNS flaps: one, if it is not set.
+/// The environment variable that sets the number of rounds of DNS flapping. The default is one round.
 const DNS_FLAP_ROUNDS_VAR: &str = "WEIR_FLAP_ROUNDS";
-/// Hits that the client may use up in each round of that.
+/// The hits that the client may use in each round of DNS flapping.
 const HITS_PER_FLAP_ROUND: u64 = 250;
 
 #[tokio::test]
@@ -42,9 +42,9 @@ async fn one_limit_holds_while_pods_come_and_go_one_by_one() {
     run_scaling_scenario(&replicas).await;
 }
 
-/// Goes through these numbers of replicas, and then to none, while one client calls. Whoever leaves takes no hit with it,
-/// and whoever comes knows them all: so exactly the limit is admitted. Others send without a break, and none of their
-/// requests fails.
+/// Scales to each count in `replicas` and then to zero, while one rate-limited client sends requests. Exactly the limit must be
+/// admitted, because departing pods hand over their counts and new pods receive all counts. Other clients send continuously,
+/// and none of their requests may fail.
 async fn run_scaling_scenario(replicas: &[usize]) {
     let limit = HITS_PER_SCALING_STEP * (replicas.len() as u64 + 1);
     let most = replicas.iter().copied().max().unwrap_or_default();
@@ -82,7 +82,7 @@ async fn run_scaling_scenario(replicas: &[usize]) {
                 (service, traffic)
             });
             traffic.await_more_responses(20).await;
-            // From now on it calls through every change.
+            // From here on, the client sends requests during every scaling step.
             allowance.send_modify(|allowed| *allowed += HITS_PER_SCALING_STEP);
             let mut progress = known.subscribe();
             let more = progress.wait_for(|known| *known >= before + 10).await;
@@ -109,8 +109,8 @@ async fn run_scaling_scenario(replicas: &[usize]) {
     pods.stop(0..last).await;
 }
 
-/// As many changes as ten minutes bring where answers hold for five seconds, but one every fifth of a second: the pods
-/// look no more often for it, and find something else each time. That is a round; [`DNS_FLAP_ROUNDS_VAR`] asks for more.
+/// Each round changes the DNS records every 200 ms, as many times as a five-second TTL would allow in ten minutes. The pods
+/// query at their usual rate, and get a different answer each time. [`DNS_FLAP_ROUNDS_VAR`] sets the number of rounds.
 #[tokio::test]
 async fn no_count_is_lost_while_dns_flaps() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -135,7 +135,7 @@ async fn no_count_is_lost_while_dns_flaps() {
     let upstream = pods.upstream.clone();
     let allowance = watch::Sender::new(0);
     let known = watch::Sender::new(0);
-    // Each round undoes what the one before did to the pods.
+    // Rounds alternate between scaling up and scaling back down.
     let last = if rounds % 2 == 1 { 1..5 } else { 0..3 };
     let last: Vec<usize> = last.collect();
     let script = async {
@@ -155,7 +155,8 @@ async fn no_count_is_lost_while_dns_flaps() {
     assert_eq!(caller.admitted_count(), limit);
 }
 
-/// Changes what DNS lists 120 times in half a minute, while three pods become four, or those four the three again.
+/// Changes the DNS records 120 times in about 30 seconds. Meanwhile, scales from three pods to four if `is_growing`, or else
+/// back to the original three.
 async fn flap_dns_records(pods: &mut Pods, is_growing: bool) {
     for change in 0..120 {
         match change % 5 {
@@ -180,7 +181,7 @@ async fn flap_dns_records(pods: &mut Pods, is_growing: bool) {
     }
 }
 
-/// One more pod than before, never one less: what `maxSurge: 1, maxUnavailable: 0` says.
+/// Replaces the pods one at a time, starting each new pod before stopping an old one, as with `maxSurge: 1, maxUnavailable: 0`.
 async fn replace_all_pods(pods: &mut Pods, service: &LoadBalancer, traffic: &mut Traffic) {
     for old in 0..3 {
         let new = old + 3;
@@ -246,8 +247,8 @@ async fn three_pods_become_ten_in_bounded_mode_and_lose_no_request_and_exceed_no
     .await;
 }
 
-/// Has `change` happen to three pods of `hosts` in bounded mode, while one client asks for more than its limit in each
-/// window, and others send without a break.
+/// Starts three pods in bounded mode on a network of `hosts` hosts, and applies `change` to them. Meanwhile, one client exceeds
+/// its limit in every window, and other clients send continuously.
 async fn run_bounded_scaling_scenario(
     hosts: usize,
     change: impl AsyncFnOnce(&mut Pods, &LoadBalancer, &mut Traffic),
@@ -266,9 +267,9 @@ async fn run_bounded_scaling_scenario(
     let is_over = watch::Sender::new(false);
     let script = async {
         change(&mut pods, &service, &mut traffic).await;
-        // What a busy machine has left is for the client with the limit.
+        // Stop the background traffic, so that a busy machine has capacity for the rate-limited client.
         stop_and_verify_traffic(&pods, traffic).await;
-        // The first window that those that are there now have among themselves.
+        // The first window that is divided only among the current pods.
         let first = Window::current(WINDOW_LENGTH).next().start_ms;
         wait_until("the limit is used up in two windows", DEADLINE, async || {
             match count_exhausted_windows_since(&tally.borrow(), first, limit) {
@@ -279,7 +280,7 @@ async fn run_bounded_scaling_scenario(
         .await;
         is_over.send_replace(true);
     };
-    // Over several connections: where a busy machine makes each answer late, one would not ask for all of the limit.
+    // Use several connections. On a busy machine, one connection could be too slow to use up the limit.
     let call = async || {
         let mut client = Client::new(CLIENT_IDENTITY);
         while !*is_over.borrow() {
@@ -307,15 +308,17 @@ async fn run_bounded_scaling_scenario(
     );
 }
 
-/// How many windows that started at `first` or later, in Unix milliseconds, have ended with all of `limit` admitted.
+/// Returns the number of finished windows in which exactly `limit` requests were admitted. Counts only windows that started at
+/// or after `first`, in Unix milliseconds.
 fn count_exhausted_windows_since(tally: &Tally, first: u64, limit: u64) -> usize {
     let windows = tally.counts_by_window_start().range(first..);
-    // Another may still be admitted in the last one.
+    // Skip the last window, which may still admit requests.
     let ended = windows.rev().skip(1);
     ended.filter(|(_, count)| count.admitted == limit).count()
 }
 
-/// Each of two pods that start apart would be right to found a cluster if it were alone. DNS says whether it is.
+/// A pod may found a bounded cluster alone only if DNS shows that it is the only pod. Otherwise, two pods that start separately
+/// could each found one.
 #[tokio::test]
 async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
     cluster_tests::require!(Namespaces, DnsServer);
@@ -327,9 +330,9 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
     };
     let mut pods = Pods::create_unstarted(2, settings).await;
     pods.start(0..1);
-    // The join grace is over: nobody is waited for any more.
+    // The pod becomes ready when the join grace period ends.
     pods.nodes[0].await_ready().await;
-    // The first window that it was there for from the start: of the one before it has no share in any case.
+    // Wait for the first window that starts after the pod. The pod has no share of the earlier window in any case.
     wait_until("it waits for another node", DEADLINE, async || {
         let share = pods.nodes[0]
             .check_has_token_share(Window::current(WINDOW_LENGTH))
@@ -369,7 +372,7 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
     assert_eq!(client.get(&pods.nodes[0]).await.status, StatusCode::OK);
 }
 
-/// The first three pods, as a Service shows them to clients.
+/// Starts the first three pods, and returns a load balancer that acts as their Service.
 async fn start_initial_pods(pods: &mut Pods) -> LoadBalancer {
     pods.publish_in_dns(0..3);
     pods.start(0..3);
@@ -380,7 +383,8 @@ async fn start_initial_pods(pods: &mut Pods) -> LoadBalancer {
     LoadBalancer::new(&pods.nodes)
 }
 
-/// Stops the clients once they were a load, and holds what they saw against what came upstream.
+/// Stops the clients once they have received enough responses, and asserts that their count equals the upstream's request
+/// count.
 async fn stop_and_verify_traffic(pods: &Pods, mut traffic: Traffic) {
     traffic.await_total_responses(170).await;
     let answered: u64 = traffic

@@ -1,4 +1,4 @@
-//! Snapshots that released versions wrote open whole. The files in `cluster-tests/snapshots` never change.
+//! Snapshots written by released versions load without data loss. The files in `cluster-tests/snapshots` never change.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,7 +29,8 @@ fn released_snapshot_dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots").join(name)
 }
 
-/// Starts a node from a copy in `folder` of the files in `released`, a minute after they were `written_at`.
+/// Copies the snapshot files from `released` to `folder`, and starts a node from them. The node's clock is set to one minute
+/// after `written_at`.
 async fn start_from_released_snapshot(released: &Path, folder: &Path, written_at: u64) -> Cluster {
     for file in ["snapshot", "snapshot.clients"] {
         fs::copy(released.join(file), folder.join(file)).expect("the file can be copied");
@@ -48,8 +49,8 @@ async fn start_from_released_snapshot(released: &Path, folder: &Path, written_at
     builder.environment(0, environment).start().await
 }
 
-/// The CSV files are the exports of 0.4.0, on two nodes: tiers with separate and shared counters, a change of tier, costs, refunds,
-/// a reset and a client's limit.
+/// The expected CSV files were exported by version 0.4.0 on two nodes. They cover tiers with separate and shared counters, a
+/// tier change, costs, refunds, a reset and a client limit.
 #[tokio::test]
 async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
     cluster_tests::require!(FakeTime);

@@ -6,10 +6,10 @@ use cluster_tests::clients::traffic::{ClientKind, Traffic};
 
 const RESTART_COUNT: usize = 20;
 
-/// Clients follow readiness for new connections, as those of a Kubernetes Service do, and keep the ones that they have.
+/// As with a Kubernetes Service, clients open new connections only to ready nodes, and keep their existing connections.
 #[tokio::test]
 async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
-    // Sixteen probes long: the other half is for those that are connected.
+    // Half of the drain delay covers sixteen readiness probes. The other half is for clients that are still connected.
     let builder = Cluster::with_limit(100_000_000).drain_delay("1600ms");
     let mut cluster = builder.start().await;
     let service = LoadBalancer::new(&cluster.nodes);
@@ -40,9 +40,9 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
         );
     }
     let all = seen.iter().map(|(_, seen)| seen.answered_count()).sum::<u64>();
-    // Each was admitted once.
+    // Each request reached the upstream exactly once.
     assert_eq!(cluster.upstream.request_count(Traffic::CLIENT_IDENTITY), all);
-    // Those who keep connections were sent away by each restart of their node, and by nothing else.
+    // Clients with persistent connections reconnected only when their node restarted.
     for (kind, seen) in seen.iter().filter(|(kind, _)| *kind != ClientKind::NewConnection) {
         let most = u64::try_from(4 + 4 * RESTART_COUNT).expect("a small number");
         assert!((8..=most).contains(&seen.opened_connection_count()), "{kind:?}");

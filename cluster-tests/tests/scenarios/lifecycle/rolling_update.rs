@@ -8,11 +8,11 @@ use tokio::sync::watch;
 const HIT_LIMIT: u64 = 400;
 const CLIENT_IDENTITY: &str = "client";
 
-/// A quarter of the limit is kept for each replacement and for the time after the last, so that the
-/// limit is neither used up early nor still far at the end.
+/// The client may use a quarter of the limit during each of the three replacements, and the last quarter afterward. The limit
+/// is therefore reached only at the end of the test.
 #[tokio::test]
 async fn a_rolling_update_loses_no_count_and_no_request() {
-    // Nothing is held back, so that every node can be asked for the exact total at any time.
+    // With `--epsilon 0`, nodes send every count immediately, so any node can report the exact total.
     let mut cluster = Cluster::with_limit(HIT_LIMIT)
         .args(&["--epsilon", "0"])
         .start()
@@ -24,7 +24,7 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
         for (step, node) in (2..).zip(&mut cluster.nodes) {
             node.terminate();
             assert!(node.await_exit().await.success());
-            // The others carry on while it is away.
+            // The other nodes keep serving while this node is down.
             let used = *known.borrow();
             allowance.send_modify(|allowed| *allowed += 10);
             let mut progress = known.subscribe();
@@ -34,7 +34,7 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
             await_ready_with_hits(node, known).await;
             allowance.send_replace(step * HIT_LIMIT / 4);
         }
-        // Whoever calls on after the last replacement is denied in the end.
+        // After the last replacement, let the client continue until it is denied.
         allowance.send_replace(u64::MAX);
     };
     let call = caller.send_until_denied(3, &cluster.upstream, allowance.subscribe(), &known);
@@ -46,7 +46,7 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
         caller.failover_count()
     );
     assert_eq!(caller.admitted_count(), HIT_LIMIT);
-    // A request that broke before its answer was never admitted either.
+    // Requests that failed without a response did not reach the upstream either.
     assert_eq!(cluster.upstream.request_count(CLIENT_IDENTITY), HIT_LIMIT);
     assert!(
         caller.failover_count() >= 9,
@@ -66,7 +66,7 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
     );
 }
 
-/// The peers are there and silent for as long as the scenario wants it.
+/// The peers are paused, so the test controls when the restarted node receives their counts.
 #[tokio::test]
 async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
     let mut cluster = Cluster::with_limit(20)
@@ -104,7 +104,7 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
     assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
 }
 
-/// Waits until `node` is ready; it then knows at least `known` hits, at its very first "ready".
+/// Waits until `node` is ready, and asserts that it already has at least `known` hits when it first reports ready.
 async fn await_ready_with_hits(node: &mut Node, known: u64) {
     node.await_ready().await;
     let total = fetch_total_hits(node.admin_address())

@@ -43,7 +43,7 @@ async fn sigterm_loses_no_request_in_flight() {
     assert!(cluster.nodes[1].await_exit().await.success());
 }
 
-/// The delay is longer than any test: only the second signal ends it.
+/// The drain delay is longer than the test, so only the second signal can end it.
 #[tokio::test]
 async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_told_again() {
     let builder = Cluster::with_limit(100).node_count(2).drain_delay("1h");
@@ -71,13 +71,13 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
     cluster.nodes[0].terminate();
     assert!(cluster.nodes[0].await_exit().await.success());
 
-    // A person who stops it does not wait.
+    // SIGINT, as from Ctrl-C, skips the drain delay.
     cluster.nodes[1].interrupt();
     assert!(cluster.nodes[1].await_exit().await.success());
 }
 
-/// Two hits a client are below what a node publishes of a limit of 1,000 while it is far, so that only
-/// leaving releases them.
+/// Each client has only two hits of a limit of 1,000. A node does not publish counts that are so far below the limit, so they
+/// reach its peers only when it leaves.
 #[tokio::test]
 async fn a_node_that_leaves_hands_over_every_count() {
     // In windows of an hour or more, small counts are sent after five seconds anyway.
@@ -113,7 +113,7 @@ async fn a_node_that_leaves_hands_over_every_count() {
             "{}",
             client.identity()
         );
-        // Node a may hold its own hit back; the leaver's are known.
+        // Node `a` may not have sent its own hit yet, but the hits of the departed node must be known.
         let remaining = client.get(&cluster.nodes[1]).await.remaining_hits();
         assert!(
             matches!(remaining, Some(996 | 997)),
@@ -135,7 +135,7 @@ async fn a_node_that_left_is_no_longer_a_live_peer() {
 #[tokio::test]
 async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
     const LIMIT: u64 = 10_000_000;
-    // Nothing is held back, so that every node comes to know the exact total.
+    // With `--epsilon 0`, nodes send every count immediately, so every node learns the exact total.
     let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
     let load = BackgroundLoad::start(&cluster);
     for index in 0..cluster.nodes.len() {
@@ -175,8 +175,8 @@ async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
     assert_eq!(remaining, Some(LIMIT - admitted - 1));
 }
 
-/// Waits until nobody listens at `address` any more. Sends nothing: a request that is still taken would
-/// have to be answered.
+/// Waits until connections to `address` are refused. Sends no request, because the node would have to answer any request that
+/// it accepted.
 pub(crate) async fn await_connection_refused(address: SocketAddr) {
     let what = format!("{address} refuses new clients");
     wait_until(&what, DEADLINE, async || {
@@ -188,8 +188,7 @@ pub(crate) async fn await_connection_refused(address: SocketAddr) {
     .await;
 }
 
-/// Clients of one identity that keep every node busy, and leave out nodes that are about to stop, as a
-/// load balancer does.
+/// Clients with one identity that send requests to every node. Like a load balancer, they skip nodes that are about to stop.
 struct BackgroundLoad {
     rotation: Arc<LoadBalancerPool>,
     workers: JoinSet<u64>,
@@ -245,7 +244,7 @@ impl BackgroundLoad {
         self.rotation.nodes()[index].is_in_rotation = false;
     }
 
-    /// Puts the node back and waits until it has answered again.
+    /// Resumes sending to the node at `index`, and waits until it has answered a request.
     async fn return_to_rotation(&self, index: usize) {
         let before = {
             let mut nodes = self.rotation.nodes();
@@ -262,7 +261,7 @@ impl BackgroundLoad {
         .await;
     }
 
-    /// Stops, and tells how many requests were answered with 200: all.
+    /// Stops the clients and returns the number of responses, all of which must have status 200.
     async fn stop_and_count_responses(mut self) -> u64 {
         self.rotation.is_stopped.store(true, Ordering::Relaxed);
         let mut answered = 0;
@@ -278,7 +277,7 @@ impl LoadBalancerPool {
         self.nodes.lock().expect("no holder of this lock panics")
     }
 
-    /// The node `home`, or the next one that is not left out.
+    /// Returns the index and address of the node `home` if it is in rotation, or else of the next node that is.
     fn pick_node(&self, home: usize) -> (usize, SocketAddr) {
         let nodes = self.nodes();
         let index = (home..home + nodes.len())

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 
-/// Three nodes that write a snapshot every second, each its own, in `folder`.
+/// Starts three nodes that each write a separate snapshot to `folder` every second.
 async fn start_cluster_with_snapshots(folder: &Path, mode: &'static str) -> Cluster {
     let mut builder = Cluster::with_limit(5)
         .sync_mode(mode)
@@ -54,7 +54,7 @@ async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_l
     assert!(set.status.success(), "{set:?}");
     await_fresh_snapshots(&cluster.nodes).await;
     cluster.nodes.iter_mut().for_each(Node::kill);
-    // Two of the three are lost or damaged: the third is enough for all.
+    // Remove or corrupt two of the three snapshots. The third is enough to restore all nodes.
     fs::remove_file(snapshot_path(folder.path(), "a")).unwrap();
     let damaged = snapshot_path(folder.path(), "b");
     let mut bytes = fs::read(&damaged).unwrap();
@@ -112,7 +112,7 @@ async fn a_billing_period_is_replicated_changed_reset_and_restored() {
 
 #[tokio::test]
 async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
-    // Only a node that starts alone gets the tokens of the current period. The others ask it for theirs.
+    // A node gets the tokens of the current period only if it starts alone. The other nodes request tokens from it.
     let mut cluster = Cluster::with_limit(9)
         .rate_limit(9, "year@Asia/Kathmandu")
         .node_count(1)
@@ -158,7 +158,7 @@ async fn in_bounded_mode_rights_that_were_spent_before_a_crash_stay_spent() {
         .start()
         .await;
     let mut client = Client::new("client");
-    // The third life reads what the second one took off.
+    // The third incarnation must restore the usage that the second one saved.
     for (asked, admitted) in [(6, 6), (2, 2), (5, 2)] {
         let tally = client.send_round_robin(&cluster.nodes, asked).await;
         assert_eq!(tally.admitted(), admitted);

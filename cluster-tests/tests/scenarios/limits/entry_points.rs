@@ -12,7 +12,7 @@ use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use futures_util::future::join_all;
 use serde_json::Value;
 
-/// Each rule has a route of its name. The API key of `ann` is `secret`.
+/// The configuration under test. Each rule applies to a route with the same name. The API key of `ann` is `secret`.
 const CONFIG: &str = "
 listen: [127.0.0.1:0, {address: 127.0.0.1:0, forward_auth: true}]
 ratelimit: {listen: 127.0.0.1:0, token: a-token-for-this-test}
@@ -44,7 +44,7 @@ rules:
   - {name: burst, route: burst, windows: 10/year}
 ";
 
-/// The rule, the client's network, and the statuses of its requests in turn.
+/// The test cases: a rule, the client's network, and the expected statuses of four consecutive requests.
 const EXPECTED_STATUS_CASES: [(&str, &str, [u16; 4]); 19] = [
     ("lists", "10.0", [200, 200, 429, 429]),
     ("lists", "10.1", [200; 4]),
@@ -72,7 +72,7 @@ enum EntryPoint {
     Gateway,
     ForwardAuth,
     HttpCheckApi,
-    /// `/v1/check` with the limit of the rule `burst` in the call.
+    /// A call of `/v1/check` that passes the limit of the rule `burst` inline.
     HttpCheckWithInlineLimit,
 }
 

@@ -142,7 +142,7 @@ async fn a_ban_applies_on_all_nodes_and_survives_a_rolling_restart() {
 
 #[tokio::test]
 async fn concurrent_wrong_passwords_are_checked_exactly_up_to_the_limit() {
-    // The hash of `ann:right`, and `ann:wrong`.
+    // The configured hash is that of `ann:right`. The header `wrong` encodes `ann:wrong`.
     let users = "consumers: [{name: ann, basic: {ann: \
                  'sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78'}}]\n\
                  all_routes: {auth: {from: [basic]}}\n";

@@ -3,7 +3,7 @@
 use cluster_tests::host::clock::{SettableClock, now_unix_ms, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
-/// Milliseconds: long enough to be noticed.
+/// The length of a pause in milliseconds, long enough for the node to detect it.
 const NODE_PAUSE_MS: u64 = 1_000;
 
 #[tokio::test]
@@ -21,7 +21,7 @@ async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides
     let mut client = Client::new("client");
     let tally = client.send_round_robin(others, 60).await;
     assert!(tally.admitted() >= 20);
-    // They lie in its sockets when it goes on, beside what the others counted.
+    // These requests wait in the paused node's sockets. When it resumes, it reads them together with its peers' counts.
     let answers = waiting
         .into_iter()
         .map(|mut client| {
@@ -41,7 +41,7 @@ async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
     let cluster = Cluster::with_limit(20).start().await;
     let stalled = &cluster.nodes[0];
     stalled.pause();
-    // Longer than the silence that membership tolerates.
+    // Wait longer than the membership failure detector's timeout.
     wait_until_ms(now_unix_ms() + 5 * NODE_PAUSE_MS).await;
     stalled.resume();
     wait_until("the stall is counted", DEADLINE, async || {

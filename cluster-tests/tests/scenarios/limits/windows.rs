@@ -72,7 +72,7 @@ async fn one_node_admits_exactly_the_limit_to_a_burst() {
     assert_eq!(cluster.upstream.request_count("burst"), 50);
 }
 
-/// A balancer that looks every second does not notice a restart that takes a tenth of it.
+/// A load balancer that probes once per second does not notice a 100 ms restart, so requests can arrive immediately after it.
 #[tokio::test]
 async fn a_node_that_restarts_admits_nothing_that_is_used_up_however_soon_it_is_asked() {
     let mut cluster = Cluster::with_limit(20).start().await;
@@ -95,7 +95,7 @@ async fn a_node_that_restarts_admits_nothing_that_is_used_up_however_soon_it_is_
     }
 }
 
-/// They hear of each other first, and none of them knows anything.
+/// Nodes that restart together may contact each other first, while none of them has the counts yet.
 #[tokio::test]
 async fn nodes_that_start_together_admit_nothing_that_is_used_up() {
     let mut cluster = Cluster::with_limit(20).node_count(5).start().await;
@@ -121,7 +121,8 @@ async fn nodes_that_start_together_admit_nothing_that_is_used_up() {
     }
 }
 
-/// What arrives while a count is on its way can pass everywhere; afterwards all nodes know all of it.
+/// Any node may admit requests that arrive while counts are in transit. Afterward, all nodes must report the exact admitted
+/// total.
 #[tokio::test]
 async fn after_a_burst_every_node_knows_exactly_what_was_admitted() {
     let cluster = Cluster::with_limit(50).start().await;
@@ -146,7 +147,7 @@ async fn after_a_burst_every_node_knows_exactly_what_was_admitted() {
     }
 }
 
-/// `clients` clients of one identity at once, each with `requests` requests round robin over `nodes`.
+/// Runs `clients` concurrent clients with one identity. Each sends `requests` requests round robin over `nodes`.
 async fn send_concurrent_requests(
     identity: &'static str,
     nodes: &[Node],

@@ -406,7 +406,7 @@ fn without_a_token_a_web_page_cannot_read_the_api() {
                 expected,
                 "{site} {path}"
             );
-            // Somebody followed a link.
+            // Simulate a browser navigation, as when a user follows a link.
             let mut request = build_get_request(path);
             let headers = request.headers_mut();
             headers.insert("sec-fetch-site", HeaderValue::from_static(site));
@@ -435,7 +435,7 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
         send_admin_request(&Arc::new(FakeNode::new()), None, build_get_request("/readyz")).0,
         StatusCode::OK
     );
-    // While it drains, it still serves.
+    // A draining node is not ready, but still reports that it is serving.
     let mut node = FakeNode::new();
     node.unready_reasons = vec!["stopping".into()];
     let node = Arc::new(node);

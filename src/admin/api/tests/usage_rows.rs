@@ -127,7 +127,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
                     let mut reservation =
                         is_settled.then(|| limiter.reserve_counted(&[charge], &decision, now));
                     if step == 4 {
-                        // The request is in flight meanwhile.
+                        // Replace the plans while the request is in flight.
                         replace_plans_randomly(limiter, rng, is_settled, now);
                     }
                     if is_admitted || is_shadow {

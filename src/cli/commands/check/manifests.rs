@@ -12,7 +12,7 @@ use crate::args::CheckArgs;
 use crate::config::text_file::read_file_or_stdin;
 use crate::output::{print, print_err, print_json};
 
-/// The maximum number of manifest files, far above a repository for one cluster.
+/// The maximum number of manifest files. It is far more than a repository for one cluster contains.
 const FILES_MAX: usize = 100_000;
 
 /// The maximum number of unchecked objects that the text output names.
@@ -26,7 +26,8 @@ const RESULT_LABELS: [(CheckResult, &str); 4] = [
     (CheckResult::Skipped, "skipped"),
 ];
 
-/// Prints the report. Fails if the input has errors, or with `--strict` if an object is closed.
+/// Checks the manifests and prints the report. Fails if the input has errors. With `--strict`, also fails if any object is
+/// closed, which means that Weir would reject some or all of its requests.
 pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode> {
     let (manifests, errors) = read_manifests(&args.manifests);
     let report = check_manifests(manifests, config);

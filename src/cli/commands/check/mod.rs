@@ -17,8 +17,8 @@ use crate::config::UnknownVariables;
 use crate::config::host_checks::HostCheck;
 use crate::output::{print, print_err, print_json};
 
-/// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings and the summary of Kong routes
-/// go to standard error. Closed routes affect the exit code only with `--strict`.
+/// Prints `FILE: ok` with a summary and returns exit code 0, or prints every error and returns 1. Warnings and the summary of
+/// Kong routes go to standard error. Closed routes, which reject requests, affect the exit code only with `--strict`.
 ///
 /// # Errors
 /// Standard output cannot be written.

@@ -122,7 +122,7 @@ fn display_name(view: &OverrideView) -> String {
     view.name.clone().unwrap_or_else(|| format!("key {}", view.key))
 }
 
-/// Returns the end of an override as part of a sentence.
+/// Formats the expiry of an override as a phrase to append to a sentence.
 pub(super) fn expiry_suffix(view: &OverrideView) -> String {
     view.until
         .as_ref()

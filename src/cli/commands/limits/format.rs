@@ -21,7 +21,8 @@ pub(super) fn print_text_or_json(
     }
 }
 
-/// Like [`print_text_or_json`], and fails with the rule and the reason in `outcome` if the command changed nothing.
+/// Prints the result of a change with [`print_text_or_json`]. If the command changed nothing, `outcome` holds the rule and the
+/// reason, which are returned as an error.
 pub(super) fn print_change_outcome(
     args: &LimitsArgs,
     response: &impl Serialize,
@@ -75,7 +76,7 @@ pub(super) fn is_window_limit(limit: &LimitView) -> bool {
     )
 }
 
-/// Returns `reset`, or a dash for limits that free up when requests end.
+/// Returns the table cell for the reset time: `reset`, or a dash for concurrency limits and queues, which have no reset time.
 pub(super) fn reset_time_cell(limit: &LimitView, reset: String) -> String {
     match limit.period.as_deref() {
         Some("concurrent" | "queue") => "-".to_owned(),

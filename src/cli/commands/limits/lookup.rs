@@ -45,7 +45,7 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
     }
 }
 
-/// Returns the name of the key of `limit`, if it has several parts or is shared with other clients.
+/// Returns a label for the counter key of `limit`, if the key has several parts or is shared with other clients.
 fn key_label(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
     let is_other = by.contains('+')

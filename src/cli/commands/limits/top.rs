@@ -1,7 +1,7 @@
 //! `weir limits top`: lists the clients that are closest to their limits.
 //!
-//! A node collects the denials and names of its peers by gossip. The command asks their admin APIs only for the rest: the denials on
-//! older versions, and names that gossip does not carry.
+//! The queried node collects denial counts and client names from its peers by gossip. The command calls the peers' admin APIs
+//! only for the remaining data: the denials on nodes with older versions, and the names that gossip does not carry.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,7 @@ async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<Clu
     require_ok(&response)?.json()
 }
 
-/// Raises the row's denials to at least the local count, because older versions report only that.
+/// Raises the row's cluster-wide denial count to at least its local denial count. Older versions report only the local count.
 fn raise_denials_to_local(row: Row) -> Row {
     let denied = row.denied.max(row.ranked.denied_here);
     Row { denied, ..row }
@@ -75,7 +75,8 @@ impl Ranking {
     }
 
     fn merge(&mut self, remote: ClusterRanking) {
-        // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
+        // Count each node only once. If the admin APIs listen on loopback, every peer's address reaches the node on this
+        // machine.
         let is_new = remote.node_id.is_none_or(|id| self.reporting_nodes.insert(id));
         let counter = |limit: &LimitView| {
             let start = is_window_limit(limit).then(|| limit.window_start.clone());
@@ -89,14 +90,16 @@ impl Ranking {
                 *denied = denied.saturating_add(if is_new { peer_ranking.denied_here } else { 0 });
                 let peer = peer_ranking.counted;
                 let name = ranked.counted.name.take().or_else(|| peer.name.clone());
-                // A queue is local, and a node without requests can lag behind on slots and tokens.
+                // For limits without a window, use the highest usage of any node. Queues are per node, and a node that gets no
+                // requests can have stale slot and token counts.
                 if is_new && !is_window_limit(&peer) && peer.total > ranked.counted.total {
                     ranked.counted = peer;
                 }
                 ranked.counted.name = name;
             }
         }
-        // A node has the windows of all keys, but other limits only for the keys that it has seen.
+        // Add the peer's remaining buckets, concurrency limits and queues. A node has the window counters of all keys, but has
+        // these limits only for keys that it has seen.
         let others = remote.into_values();
         let others = others.filter(|row| is_new && !is_window_limit(&row.counted));
         self.rows

@@ -19,7 +19,8 @@ impl RuleUnits {
         self.0.iter().any(|name| name == rule)
     }
 
-    /// Formats a number under the limit of `rule` with this `period`. Slots, queues and bans count requests.
+    /// Formats `number` in the unit of the limit that `rule` and `period` identify. Concurrency limits, queues and bans always
+    /// count requests.
     pub(crate) fn format_number(&self, rule: &str, period: &str, number: u64) -> String {
         match self.counts_money(rule) && !matches!(period, "concurrent" | "queue" | "ban") {
             true => MicroDollars(number).to_string(),

@@ -173,7 +173,7 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
     }
 }
 
-/// A pod of a dual-stack cluster is listed twice.
+/// In a dual-stack cluster, DNS lists each pod twice: with its IPv4 address and with its IPv6 address.
 #[test]
 fn nodes_with_an_address_of_each_family_are_counted_once() {
     let mut rng = StdRng::seed_from_u64(1);
@@ -266,7 +266,8 @@ struct Simulation {
     cluster_by_node: BTreeMap<usize, usize>,
     /// Whether there is a cache in front of the name server.
     has_dns_cache: bool,
-    /// The cached answers with their expiry, by DNS flags and by whether the query is for SRV records.
+    /// The cached DNS answers with their expiry times. The key is the query's DNS flags, and whether the query is for SRV
+    /// records.
     dns_cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
     contact_count: u64,
     lookup_count: u64,
@@ -424,8 +425,8 @@ impl Simulation {
         self.dns_records = self.nodes.iter().map(|node| node.address).collect();
     }
 
-    /// Runs without faults until all nodes form one cluster, and returns the time after `since`. Panics if that exceeds the
-    /// maximum.
+    /// Runs without faults until all nodes form one cluster, and returns the time elapsed since `since`. Panics if that time
+    /// exceeds `max`.
     fn run_until_clusters_merge(&mut self, since: Duration, max: Duration) -> Duration {
         while self.cluster_by_node() > 1 {
             self.step(false);
@@ -440,7 +441,7 @@ impl Simulation {
     }
 }
 
-/// Returns the longest time that `meet` takes across a thousand simulations.
+/// Runs the scenario `meet` in a thousand simulations, and returns the longest time that the nodes took to form one cluster.
 fn longest_merge_time(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
     let took = (0..1_000).map(|seed| meet(&mut Simulation::new(seed)));
     took.max().unwrap_or_default()
@@ -469,7 +470,7 @@ fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
     println!("the last met {longest_merge_time:?} after their records appeared");
 }
 
-/// This holds regardless of the answers that were cached earlier.
+/// The nodes find each other within ten seconds even if a DNS cache holds older answers.
 #[test]
 fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
     let longest_merge_time = longest_merge_time(|sim| {
@@ -483,7 +484,8 @@ fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
     println!("the last met {longest_merge_time:?} after their records appeared");
 }
 
-/// Otherwise a cache would repeat the first answer, in which the pod was alone.
+/// The second DNS query must differ from the first. If the two were equal, a cache would repeat the first answer, which listed
+/// only this pod.
 #[test]
 fn the_second_question_is_another_one_to_a_cache() {
     let mut rng = StdRng::seed_from_u64(1);
@@ -550,12 +552,12 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
             if sim.rng.random_bool(0.05) {
                 let some = sim.rng.random_range(0..=all.len());
                 sim.dns_records = all[all.len() - some..].to_vec();
-                // Of another cluster, or nobody any more: never answers.
+                // Add an address that never responds, like that of a removed pod or of a node in another cluster.
                 sim.dns_records.push(node_address(200));
             }
             if sim.rng.random_bool(0.01) {
                 let node = sim.rng.random_range(0..all.len());
-                // Cut off for long, it and the others have forgotten each other.
+                // Simulate a long partition, after which this node and its peers have forgotten each other.
                 sim.cluster_by_node.insert(node, 100 + node);
                 sim.update_members();
             }
@@ -574,7 +576,7 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
             sim.step(false);
         }
         let (nodes, lookups) = (sim.nodes.len() as u64, sim.lookup_count - lookups);
-        // Twice a second is the most that a lone node asks; a cluster asks less often together.
+        // A node without peers sends at most two queries per second. The nodes of a cluster send fewer than that in total.
         let max = if nodes == 1 {
             2 * 60 * minutes
         } else {

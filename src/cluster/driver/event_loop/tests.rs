@@ -33,7 +33,7 @@ fn limiter(mode: SyncMode) -> Arc<Limiter> {
     Arc::new(Limiter::new(vec![rule], mode, significance, 65_536))
 }
 
-/// A driver with a live peer, which is a plain socket, or alone.
+/// A test fixture with a driver that has either one live peer or none. The peer is a plain UDP socket.
 struct Harness {
     driver: Driver,
     limiter: Arc<Limiter>,
@@ -156,7 +156,7 @@ fn is_pending(future: std::pin::Pin<&mut impl Future>) -> bool {
 async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_before() {
     let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut harness = Harness::new(Some(peer.local_addr().unwrap()), SyncMode::Gossip);
-    // More than one turn sends.
+    // Record more counts than one iteration of the event loop can send.
     harness.record_hits_for_keys(40_000);
     let mut flushed = std::pin::pin!(harness.flusher.request());
     let mut turns = 0;
@@ -185,7 +185,8 @@ async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
         hits: Hits::ONE,
     };
     let check = |harness: &Harness| harness.limiter.check(&[charge], harness.driver.clock.now().wall);
-    // Asked before, it is short of rights; the row is told of the share that is taken later.
+    // Before the first iteration, the node has no tokens. The row that this check creates must receive the share that the node
+    // takes later.
     assert!(!check(&harness).short.is_empty());
     harness.driver.poll().await;
     let outcomes: Vec<_> = (0..6).map(|_| check(&harness).outcome).collect();

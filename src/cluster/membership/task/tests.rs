@@ -193,7 +193,7 @@ async fn start_chitchat(
     (chitchat, arriving)
 }
 
-/// One incarnation of a node: chitchat, and a task that runs the core as the driver does.
+/// One run of a simulated node: a chitchat instance, and a task that drives the replication core like the real event loop.
 struct Incarnation {
     limiter: Arc<Limiter>,
     hit_sender: UnboundedSender<KeyHash>,
@@ -266,7 +266,7 @@ impl NodeTask {
     async fn run(mut self, mut frames: UnboundedReceiver<Packet>, mut hits: UnboundedReceiver<KeyHash>) {
         let mut refresh = tokio::time::interval(Duration::from_millis(50));
         loop {
-            // What is overdue is done a moment later, so that virtual time goes on.
+            // Sleep briefly even if the deadline has passed, so that virtual time advances.
             let wake = (self.started_at + self.replication.poll_timeout())
                 .max(Instant::now() + Duration::from_micros(50));
             tokio::select! {
@@ -350,7 +350,7 @@ impl TestCluster {
 
     async fn start_node(&mut self, index: u16, generation: u64) {
         let life = Incarnation::start(&self.network, index, generation, self.started_at).await;
-        // What discovery does with a seed, until it answers.
+        // Contact the seeds repeatedly, as discovery does until a seed responds.
         for _ in 0..5 {
             life.chitchat.gossip(node_address(0)).expect("it runs");
             life.chitchat.gossip(node_address(1)).expect("it runs");
@@ -440,7 +440,7 @@ async fn run_fault_scenario(seed: u64) -> DroppedPackets {
     together.wait_for_peers(4).await;
     together.wait_for_convergence().await;
 
-    // All know what it counted: a crash takes nothing with it.
+    // All peers have this node's counts, so its crash loses no hits.
     together.nodes[2].kill();
     together.start_node(2, 2).await;
     together.send_hits(100, 0..2).await;

@@ -16,9 +16,10 @@ const NODE_COUNT: usize = 4;
 const STEP_DURATION: Duration = Duration::from_millis(20);
 const DELAY_STEPS: std::ops::Range<u32> = 0..5;
 const ATTACKER_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 9, 9, 9)), 9);
-/// A cycle of keyrings. Each decrypts the datagrams of the previous one, and every key is reused.
+/// The keyrings of a repeating key rotation. Each keyring can decrypt the datagrams of the previous keyring, and every key is
+/// used again later.
 const KEYRINGS: [&[u64]; 6] = [&[1], &[1, 2], &[2, 1], &[2], &[2, 1], &[1, 2]];
-/// The maximum age of an accepted datagram: the validity of a response, plus twice the age of recent numbers, plus a margin.
+/// The maximum age of an accepted datagram: `VERIFICATION_TTL`, plus twice `RECENT_SEQUENCE_AGE`, plus a margin of one second.
 const ACCEPTED_AGE_MAX: Duration = Duration::from_secs(20 + 2 + 1);
 
 fn node_address(node: usize) -> SocketAddr {
@@ -205,7 +206,7 @@ fn a_recording_is_never_taken_whatever_its_age_through_restarts_silence_and_key_
             if step % 400 == 0 {
                 world.envelope = envelope_with_keys(KEYRINGS[(step / 400) % KEYRINGS.len()]);
             }
-            // Half of the time all are silent, but for the replays.
+            // For half of the time, the nodes send no new messages, and only the replays continue.
             if step % 3_000 < 1_500 {
                 world.send_new_message();
             }
@@ -233,7 +234,8 @@ fn whatever_is_replayed_every_message_between_living_nodes_is_taken_once() {
             world.advance_one_step();
         }
         (0..100).for_each(|_| world.advance_one_step());
-        // A copy for somebody else that is still young is taken there, too.
+        // More datagrams may be accepted than were sent, because a node also accepts a recent replay that was addressed to
+        // another node.
         let addressed = world.send_times.len();
         assert!(
             world.accepted_count >= addressed,

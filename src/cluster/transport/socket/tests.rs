@@ -68,7 +68,8 @@ fn datagrams_sent(transport: &Transport) -> u64 {
     transport.counters().datagrams_sent.get()
 }
 
-/// Delivers the `datagrams` of `from` to `to`, and returns the messages received once `from` has responded to the challenge.
+/// Delivers the `datagrams` from the node `from` to the node `to`, and completes the replay challenge between them. Returns the
+/// messages that `to` then receives.
 async fn deliver_with_handshake(
     datagrams: &[Vec<u8>],
     from: &Arc<Transport>,
@@ -112,7 +113,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
         let longest = datagrams.iter().map(Vec::len).max();
         assert_eq!(longest, Some(datagram_bytes), "full datagrams, and none above");
         assert_eq!(transport.counters().dropped_too_long.get(), 0);
-        // Any order will do.
+        // Fragments may arrive in any order.
         let reversed: Vec<_> = datagrams.into_iter().rev().collect();
         let receiver = self::bind_transport(datagram_bytes);
         assert_eq!(

@@ -1,10 +1,12 @@
-//! The inverse of expansion: writes settings so that literal text stays literal and variables are read at startup.
+//! The inverse of secret expansion. Writes settings to a file with literal text escaped, and with references to environment
+//! variables that are expanded at startup.
 
 use super::{SettingContext, decode_secret_text, references_in, unredacted_prefix_len};
 use crate::document::{InterpolatedString, Item};
 
 impl Item {
-    /// Returns the text of a configuration file that has these settings after its references are expanded.
+    /// Serializes these settings as a configuration file. Expanding the variable references in that file yields the same
+    /// settings again.
     #[doc(hidden)]
     pub fn to_configuration_file(&self) -> String {
         let child = |setting: SettingContext, name: &str| {
@@ -27,7 +29,8 @@ impl InterpolatedString {
         decode_secret_text("", value.as_bytes()).ok()
     }
 
-    /// Returns whether expansion would find every reference of this secret. A literal `$` before one would escape it.
+    /// Returns whether all variable references in this string would be expanded when it is read back from a file. A reference
+    /// is not expanded if a literal `$` precedes it, because `$` escapes it.
     pub fn are_references_expandable(&self) -> bool {
         let written = self.to_reference_text(0);
         let found = references_in(&written).filter(|found| found.name("escape").is_none());
@@ -35,7 +38,8 @@ impl InterpolatedString {
         names.eq(self.variable_spans.iter().map(|(_, name)| Some(name.as_str())))
     }
 
-    /// Returns the text with references and escapes. The first `public_bytes` are not expanded, and have no variable.
+    /// Returns the text as it is written to a file, with variable references and escaped literal parts. The first
+    /// `public_bytes` bytes are copied unchanged, because expansion skips them. They must not contain a variable.
     fn to_reference_text(&self, public_bytes: usize) -> String {
         let (mut written, mut done) = (self.text[..public_bytes].to_owned(), public_bytes);
         for (range, name) in &self.variable_spans {

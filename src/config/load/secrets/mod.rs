@@ -1,7 +1,8 @@
-//! References to environment variables and files in secret settings: `${NAME}`, `${env:NAME}` and `${file:PATH}`.
+//! Expands references to environment variables and files in secret settings: `${NAME}`, `${env:NAME}` and `${file:PATH}`.
 //!
-//! A reference is expanded only where the settings reference redacts the value, so no output shows it. Expansion is a
-//! separate step that takes the names of the operator's files: Kubernetes objects and admin requests never pass through it.
+//! References are expanded only in settings that the schema marks as redacted, so no output shows an expanded value. Expansion
+//! is a separate step that applies only to the operator's configuration files. Kubernetes objects and admin requests are never
+//! expanded.
 
 #[cfg(feature = "gateway")]
 mod escaping;
@@ -45,15 +46,15 @@ static SHELL_VARIABLE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{[A-Za-z_][^}]*\}|(?:^|[ :=])\$[A-Z][A-Z0-9_]+$").expect("a valid pattern")
 });
 
-/// A whole credential that looks like a mistyped variable or a template: `$name`, `${NAME`, `%NAME%`, `<name>` or `__NAME__`. It can
-/// also be a real secret, so it only causes a warning.
+/// Matches a whole credential that looks like a mistyped variable or a template: `$name`, `${NAME`, `%NAME%`, `<name>` or
+/// `__NAME__`. Such a value can also be a real secret, so a match only causes a warning.
 static PLACEHOLDER_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"(?x-u) ^(?:base64:)? (?:
         \$[{(]? [A-Za-z_][\w:./-]* [})]? | \{[A-Z_][A-Z0-9_]*\} | %[A-Za-z_]\w*% | <[A-Za-z_][\w\x20-]*> | __[A-Z][A-Z0-9_]*__ )$";
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// Parts of the names of headers and query parameters that carry a credential.
+/// Substrings that identify the name of a header or query parameter as carrying a credential.
 const CREDENTIAL_NAME_PARTS: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
 
 /// Access to the environment and the file system, provided by the caller.
@@ -105,8 +106,9 @@ impl Layer {
     /// Expands the references in values that come from the configuration `files`. Failures are reported by
     /// [`Config::resolve`](crate::Config::resolve), together with all other errors.
     ///
-    /// `is_unused` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
-    /// predictable placeholder and a warning, so the caller must never serve requests with it.
+    /// `is_unused` returns true for the keys of settings that the caller validates but does not use. If the secret of such a
+    /// setting is unavailable, it is replaced with a predictable placeholder and a warning is added. The caller must never
+    /// serve requests with a placeholder.
     #[doc(hidden)]
     pub fn expand_secrets(
         &mut self,
@@ -145,7 +147,8 @@ impl Layer {
     }
 }
 
-/// Returns a valid value of `form` that differs for each `text`, because some secrets must be unique.
+/// Returns a placeholder secret that is valid for the format `form`. Each `text` yields a different placeholder, because some
+/// secrets must be unique.
 fn secret_placeholder(form: &TextFormat, text: &str) -> String {
     let mut examples = form.examples.iter();
     let example = examples.find(|example| form.redact(example) != **example);
@@ -171,7 +174,8 @@ fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
     REFERENCE_REGEX.captures_iter(text).filter(move |found| {
         let span = found.get_match().range();
         let is_word = |c: char| c.is_ascii_alphanumeric();
-        // Generated passwords can contain such a sequence by chance.
+        // A `${NAME}` directly next to a letter or digit is not a reference, because generated passwords can contain such a
+        // sequence by chance.
         let is_in_word = text[..span.start].ends_with(is_word) || text[span.end..].starts_with(is_word);
         found.name("bare").is_none() || !is_in_word
     })
@@ -194,7 +198,7 @@ impl SettingContext {
         }
     }
 
-    /// Returns the form of this setting if references are expanded in it.
+    /// Returns the text format of this setting, or `None` if references are not expanded in this setting.
     fn expandable_format(self) -> Option<&'static TextFormat> {
         let form = self.value_type.secret_format();
         form.filter(|_| self.reference_mode != SecretReferenceMode::Literal)
@@ -220,7 +224,8 @@ struct SecretExpander<'e> {
     config_files: &'e [&'e str],
     sources: SecretSources<'e>,
     is_unused_setting: fn(&str) -> bool,
-    /// Results by reference, so that all uses get the same value even if a file changes meanwhile.
+    /// The result of expanding each reference. Caching gives all uses of a reference the same value, even if a file changes
+    /// during expansion.
     cache: HashMap<String, Result<Arc<str>, String>>,
     expanded_bytes: usize,
     /// The key of the current node, such as `rules[0].exempt[1]`.
@@ -306,8 +311,12 @@ impl SecretExpander<'_> {
         }
     }
 
-    /// Returns whether a forwarded value is used literally: it is not a credential, has only references of the form `${NAME}`,
-    /// and one of them is unset. Such text is valid in 0.3.0.
+    /// Returns whether `text`, a value that is forwarded upstream, is used literally instead of being expanded. Such text is
+    /// valid in Weir 0.3.0. All of these conditions must hold:
+    ///
+    /// - The setting's name does not indicate a credential.
+    /// - All references have the form `${NAME}`.
+    /// - At least one of the referenced variables is unset.
     fn is_literal_text(&self, text: &str) -> bool {
         let name = self
             .path
@@ -383,7 +392,8 @@ impl SecretExpander<'_> {
             done = span.end;
         }
         expanded.push_str(&hidden[done..]);
-        // Forwarded values have variables of their own, such as `$(claims.sub)`.
+        // Values that are forwarded upstream have a separate variable syntax, such as `$(claims.sub)`, so they are not checked
+        // for placeholders.
         has_other_syntax |= references != SecretReferenceMode::ForwardedUpstream
             && done == 0
             && PLACEHOLDER_REGEX.is_match(hidden.trim_start_matches('='));

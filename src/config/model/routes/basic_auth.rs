@@ -6,7 +6,8 @@ use http::HeaderValue;
 use serde_json::{Value, json};
 use weir_auth::HtpasswdUser;
 
-/// The users that may call a route. They are not consumers.
+/// The HTTP Basic authentication settings of a route: a realm and the allowed htpasswd users. These users are separate from the
+/// configured `consumers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BasicAuth {
@@ -17,7 +18,8 @@ pub struct BasicAuth {
 }
 
 impl BasicAuth {
-    /// Returns the users in the order of their names. Routes that inherit them from `read_route_defaults` return the same slice.
+    /// Returns the users, sorted by name. All routes that inherit their users from the section `all_routes` return the same
+    /// slice.
     pub(crate) fn users(&self) -> &[HtpasswdUser] {
         &self.users
     }
@@ -25,7 +27,8 @@ impl BasicAuth {
     /// Returns the user called `name`.
     ///
     /// # Errors
-    /// There is no such user. The error holds another user, whose hash takes about as long to verify.
+    /// Fails if there is no such user. The error holds the first user, if any. The caller can verify that user's hash instead,
+    /// so that an unknown name takes about as long as a known one.
     pub fn user(&self, name: &[u8]) -> Result<&HtpasswdUser, Option<&HtpasswdUser>> {
         let found = self
             .users

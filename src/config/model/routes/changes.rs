@@ -4,13 +4,15 @@ use std::fmt;
 
 use http::{HeaderName, HeaderValue};
 
-/// Modifications of headers or query parameters, applied in the order of these fields. A name appears in at most one field,
-/// except that `replace` and `default` can share a name, which then always gets a value.
+/// Modifications of headers or query parameters, applied in the order of these fields.
+///
+/// A name appears in at most one field. The exception is that a name can be in both `replace` and `default`, so that it gets a
+/// value whether it is present or absent.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Changes<N, V> {
     /// Names that are removed with all their values.
     pub remove: Vec<N>,
-    /// Pairs of an old and a new name. The values move to the new name, and replace any that it had.
+    /// Pairs of an old and a new name. The values move to the new name, and replace any existing values of the new name.
     pub rename: Vec<(N, N)>,
     /// Values that are set only if their name is already present.
     pub replace: Vec<(N, V)>,
@@ -20,7 +22,7 @@ pub struct Changes<N, V> {
     pub set: Vec<(N, V)>,
     /// Values that are appended to the existing ones.
     pub add: Vec<(N, V)>,
-    /// The configured spelling of each name that gets a value, once per value.
+    /// The names as they are spelled in the configuration, with one entry for each value that these changes write.
     pub spellings: Vec<String>,
 }
 
@@ -61,7 +63,7 @@ impl<N, V> Default for Changes<N, V> {
 }
 
 impl<N: AsRef<str>, V> Changes<N, V> {
-    /// Returns the configured spelling of `name`, which is a name that gets a value.
+    /// Returns `name` as it is spelled in the configuration. `name` must be one for which these changes write a value.
     pub(crate) fn spelling<'c>(&'c self, name: &'c N) -> &'c str {
         let name = name.as_ref();
         let spellings = || self.spellings.iter().map(String::as_str);

@@ -21,7 +21,8 @@ pub struct ExternalAuth {
     pub method: Method,
     /// The timeout for the response headers, including retries.
     pub timeout: Duration,
-    /// Response headers that replace the client's request headers of the same name.
+    /// The headers that are copied from the authorization service's response to the request. They replace any client headers of
+    /// the same name.
     pub copy_headers: Vec<HeaderName>,
     /// The redirect target after a 401, with the placeholders `{method}`, `{scheme}`, `{host}` and `{uri}`.
     pub sign_in: Option<String>,

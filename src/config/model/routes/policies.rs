@@ -1,4 +1,4 @@
-//! The policies that a route can set, or inherit from `read_route_defaults`.
+//! The policies that a route can set, or inherit from the section `all_routes`.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -115,7 +115,7 @@ pub enum IdGenerator {
     /// A random UUID (RFC 9562, version 4).
     #[default]
     Uuid,
-    /// `UUID#N`: the UUID of a worker, and its request counter.
+    /// An ID of the form `UUID#N`, where `UUID` identifies the worker and `N` is the worker's request counter.
     Counter,
 }
 
@@ -192,7 +192,7 @@ fn header_names_to_json(names: &[HeaderName]) -> Value {
     names.iter().map(HeaderName::as_str).collect()
 }
 
-/// A cookie that is issued to clients that lack it.
+/// The settings of a session affinity cookie, which Weir issues to clients that do not have one yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionCookie {

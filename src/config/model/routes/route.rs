@@ -283,7 +283,8 @@ pub enum PathChange {
 }
 
 impl Forward {
-    /// Returns the request headers that are overwritten with a template of JWT claims. Rules see these values, not the client's.
+    /// Returns the request headers that the route sets from JWT claims by a template. Rate limit rules see these values instead
+    /// of the values that the client sent.
     #[doc(hidden)]
     pub fn claim_headers(&self) -> impl Iterator<Item = &HeaderName> {
         let has_claims = |value: &HeaderValue| {
@@ -310,7 +311,8 @@ impl PathChange {
     }
 }
 
-/// A redirect response. Its location keeps the query, and every part of the request URL that is not set here.
+/// A redirect response. The `Location` header is the request URL, with the parts that are set here replaced. The query is
+/// always kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// The status: 301, 302, 303, 307 or 308.

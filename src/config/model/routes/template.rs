@@ -1,16 +1,16 @@
 //! Values that are computed for each request, such as `Bearer $(headers.apikey)`.
 //!
-//! The language between the parentheses is the expression subset of the Lua in Kong's `request-transformer`: request values,
-//! strings, comparisons, `and`, `or`, `not`, `..`, and a few string methods. It has no loops, so evaluation takes no longer
-//! than parsing. Pure.
+//! The text between the parentheses is a Lua expression, as in Kong's `request-transformer` plugin. The supported subset has
+//! request values, strings, comparisons, `and`, `or`, `not`, `..`, and a few string methods. It has no loops, so evaluation
+//! takes no longer than parsing. This module has no side effects.
 
 use std::borrow::Cow;
 
 /// The maximum nesting depth of an expression.
 const NESTING_DEPTH_MAX: usize = 32;
 
-/// The maximum number of operands and method calls in an expression. Each can add a level to its tree, which is evaluated and
-/// dropped recursively.
+/// The maximum number of operands and method calls in an expression. This bounds recursion: each one can add a level to the
+/// syntax tree, which is evaluated and dropped recursively.
 const OPERANDS_MAX: usize = 1_000;
 
 /// The delimiter that starts an expression.
@@ -36,7 +36,7 @@ pub trait TemplateContext {
     fn header(&self, name: &str) -> Option<Cow<'_, [u8]>>;
     /// Returns the first value of the query parameter `name`, decoded.
     fn parameter(&self, name: &str) -> Option<Cow<'_, [u8]>>;
-    /// Returns the part of the normalized path that the group `name` of the route's regular expression captured.
+    /// Returns the text of the capture group `name` when the route's regular expression is matched against the normalized path.
     fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>>;
     /// Returns the claim `name` of the request's JWT.
     fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>>;
@@ -217,7 +217,8 @@ impl Expression {
     }
 }
 
-/// Returns `text`, which follows an opening parenthesis, up to and including the matching closing one.
+/// Returns the start of `text`, up to and including the matching closing parenthesis. `text` begins just after the opening
+/// parenthesis.
 fn through_closing_paren(text: &str) -> &str {
     let mut open = 1_usize;
     let end = text.find(|c| {

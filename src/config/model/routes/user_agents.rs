@@ -66,10 +66,11 @@ impl UserAgents {
     }
 }
 
-/// A pattern of the words that identify a robot, either before a version or anywhere in its name.
+/// A pattern for the keywords that identify a robot in a `User-Agent`. Some keywords match anywhere, and others only before a
+/// version number.
 const ROBOT_KEYWORDS: &str = r"(?:bot|crawler|indexer|archiver|scraper)[/ ]v?[0-9]|spider|scrape|crawl";
 
-/// Patterns of the robots whose names contain none of those keywords.
+/// Patterns for the robots that `ROBOT_KEYWORDS` does not match.
 const ROBOT_NAMES: [&str; 64] = [
     "AdsBot-Google",
     "AppEngine-Google",

@@ -12,10 +12,10 @@ use weir_rules::{Hits, KeyPart, Period, Rule, Selector, TokenCost};
 
 use super::selector::RuleSelector;
 
-/// A rule or a tier. It dereferences to the public [`Rule`], which the limiter enforces, and which cannot gain fields because
-/// it is released API.
+/// The complete settings of a rule or of one of its tiers. This type extends the public [`Rule`], which cannot gain fields
+/// because it is released API. It dereferences to that `Rule`, which the limiter enforces.
 ///
-/// The four selector lists shadow the fields of [`Rule`] with the same names, which contain only the entries that [`Selector`]
+/// The four selector lists here are complete. The corresponding lists in [`Rule`] contain only the entries that [`Selector`]
 /// can express.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleDefinition {
@@ -109,8 +109,8 @@ impl RuleDefinition {
         self.llm_token_cost.as_deref().is_some_and(TokenCost::is_money)
     }
 
-    /// Returns the selector lists that the rule declares in the file, with their keys. A tier declares only `for` and inherits
-    /// the rest.
+    /// Returns the selector lists that the rule declares in the file, each with its configuration key. A tier declares only
+    /// `for`, and inherits the other lists.
     pub(crate) fn declared_selector_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
         let lists = [
             ("for", &self.only),

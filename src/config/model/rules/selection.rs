@@ -29,8 +29,9 @@ pub enum RuleMatch {
 }
 
 impl RuleMatch {
-    /// Evaluates each list with `has`, which returns `None` if the result depends on an unknown attribute. Such a list neither
-    /// denies nor exempts.
+    /// Matches a request against the `for` (`only`), `exempt` and `deny` lists of a rule. `has` returns whether one list
+    /// matches, or `None` if that depends on an unknown attribute. An `exempt` or `deny` list with the result `None` counts as
+    /// not matching.
     #[inline]
     pub fn evaluate<L>(
         only: impl Iterator<Item = L>,
@@ -83,11 +84,12 @@ pub enum DenyReason {
     MissingKey,
 }
 
-/// Calls `count` for each rule that applies or may apply to the request, with the rate limit key from `key`. A shadow rule that
-/// would reject the request gets no key. `everywhere` is the result of `limits.exempt` and `limits.deny`.
+/// Calls `count` for each rule that applies or may apply to the request, and passes the rate limit key that `key` returns. If a
+/// shadow rule would reject the request, `count` receives `None` as the key. `everywhere` is the result of matching the global
+/// lists `limits.exempt` and `limits.deny`.
 ///
 /// # Errors
-/// Returns the reason for a rejection and the rejecting rule, which is `None` for `limits.deny`.
+/// Fails if the request is rejected. The error holds the reason and the rejecting rule, which is `None` for `limits.deny`.
 #[inline]
 pub fn for_each_applicable_rule<'r, R: SelectableRule, K>(
     everywhere: RuleMatch,
@@ -173,16 +175,17 @@ impl ClientAttributes<'_> {
 /// The result of [`Config::select`].
 #[derive(Debug, Default)]
 pub struct RuleSelection<'c> {
-    /// The tiers, or the rule itself, that can count the client, in order of precedence and ignoring denylists. The last one
-    /// applies unless an unknown attribute selects an earlier one. Empty if the client is exempt or not selected.
+    /// The tiers that may count the client's requests, in order of precedence. The list can include the rule itself, and
+    /// ignores denylists. The last entry applies by default; an earlier one applies if an attribute that is unknown here
+    /// selects it. Empty if the client is exempt or not selected.
     pub tiers: Vec<&'c RuleDefinition>,
     /// The name of the rule whose denylist rejects the client, or `limits.deny`.
     pub rejected_by: Option<&'c str>,
 }
 
 impl Config {
-    /// Returns which tiers of the rule `family` can count a client, and whether it is denied. `has` evaluates one selector,
-    /// like [`ClientAttributes::matches`].
+    /// Returns the tiers of the rule named `family` that may count a client's requests, and whether a denylist rejects the
+    /// client. `has` evaluates one selector, like [`ClientAttributes::matches`].
     #[must_use]
     pub fn select(&self, family: &str, has: impl Fn(&RuleSelector) -> Option<bool>) -> RuleSelection<'_> {
         let any = |list: &[RuleSelector]| {
@@ -267,7 +270,8 @@ mod tests {
     }
 
     proptest! {
-        /// The model knows whole requests: the first rule whose `for` selects one decides it.
+        /// Compares `select` with a reference model that knows all attributes of a request. In the model, the first rule whose
+        /// `for` list matches handles the request.
         #[test]
         fn unknown_facts_hide_no_rule_that_a_request_can_count_under(selector_lists in selector_lists(), known in 0..16_usize, facts in 0..16_usize) {
             let file = "node_id: a\nupstreams: [{name: u, targets: 'http://a'}]\nrules: [{name: r, windows: 1/day}]";

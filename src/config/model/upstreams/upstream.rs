@@ -59,7 +59,8 @@ pub struct Target {
     pub host: String,
     /// Port.
     pub port: u16,
-    /// The prefix for request paths: empty or `/…`. If it ends in a slash, so does the upstream path of a request for the root.
+    /// The prefix for request paths: empty or `/…`. If the prefix has a trailing slash, a request for `/` is forwarded with
+    /// that trailing slash.
     pub base_path: String,
     /// The load balancing weight relative to the other targets, from 1 to 100.
     pub weight: u32,

@@ -11,7 +11,7 @@ use crate::model::surroundings::HostInfo;
 use crate::schema::setting::{IfAbsent, Key};
 use crate::schema::values::ValueType;
 
-/// Lists and maps whose entries grant something. Without entries, they admit fewer requests, never more.
+/// The lists and maps whose entries grant access. An empty value is safe, because it can only admit fewer requests.
 const ALLOWLIST_SETTINGS: &[&str] = &[
     "consumers",
     "consumer_groups",
@@ -33,7 +33,8 @@ const ALLOWLIST_SETTINGS: &[&str] = &[
     "kubernetes.shared_hosts",
 ];
 
-/// Lists whose entries each deny or limit something. Removing the last entry lifts only that entry.
+/// The lists whose entries each deny or limit something. An empty list is safe, because removing the last entry lifts only that
+/// entry's restriction.
 const DENYLIST_SETTINGS: &[&str] = &[
     "rules",
     "rules[].overrides",
@@ -68,7 +69,7 @@ const NON_ACCESS_CONTROL_SETTINGS: &[&str] = &[
     "log.",
 ];
 
-/// Conditions that `/v1/config` prints as `[]` or `{}`. That form is valid with a warning, and null is an error.
+/// The conditions that `/v1/config` prints as `[]` or `{}`. These two values are accepted with a warning, but null is an error.
 const SETTINGS_PRINTED_EMPTY: &[&str] = &[
     "routes[].hosts",
     "routes[].methods",
@@ -81,7 +82,7 @@ const SETTINGS_PRINTED_EMPTY: &[&str] = &[
     "kubernetes.service.source_ranges",
 ];
 
-/// Patterns for which `""` matches no request, or denies all.
+/// The pattern settings for which an empty string is safe, because it either matches no request or denies all requests.
 const FAIL_CLOSED_PATTERN_SETTINGS: &[&str] = &[
     "routes[].path_regex",
     "routes[].matches[].path_regex",
@@ -89,7 +90,7 @@ const FAIL_CLOSED_PATTERN_SETTINGS: &[&str] = &[
     "routes[].user_agents.deny",
 ];
 
-/// The Helm chart writes `[]` for all namespaces. Null is an error.
+/// A setting that must accept `[]`, which the Helm chart writes to mean all namespaces. Null is an error.
 const NAMESPACES_SETTING: &str = "kubernetes.namespaces";
 
 fn empty_values(key: &Key) -> Vec<Value> {
@@ -128,7 +129,8 @@ fn no_empty_value_removes_a_restriction() {
             let place = set_at_path(&mut document, &path, value.clone());
             let is_explicit = value == json!([]) || value == json!({});
             let has_errors = || super::parse_config(&document).is_err();
-            // Other errors count only for lists of sections, whose empty items lack required keys.
+            // An error at another key counts as a rejection only for a list of sections, where an empty item lacks required
+            // keys.
             let is_rejected = !errors_at(&document, &place).is_empty()
                 || (matches!(key.value_type, ValueType::ObjectList(_))
                     && value == json!([null])

@@ -64,8 +64,8 @@ pub(super) fn join_key_path(path: &str, key: &str) -> String {
     }
 }
 
-/// Writes `value` at `path`, and creates missing parents. In a list, it uses the element that already has most of the path.
-/// Returns the resulting key path as errors print it.
+/// Writes `value` at `path`, and creates missing parents. Where the path crosses a list, uses the element that already contains
+/// most of the remaining path. Returns the key path as it appears in error messages.
 pub(super) fn set_at_path(document: &mut Value, path: &str, value: Value) -> String {
     let steps: Vec<_> = path.split('.').collect();
     let mut location = String::new();
@@ -183,7 +183,8 @@ fn a_default_that_is_written_changes_nothing() {
         };
         let (mut with, mut without) = (full_config(), full_config());
         set_at_path(&mut with, &path, yaml_value(default));
-        // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
+        // Write the key as null and then remove it, because null is an error. This creates the same parent sections in both
+        // documents.
         set_at_path(&mut without, &path, Value::Null);
         remove_nulls(&mut without);
         let (with, without) = (parse_config(&with), parse_config(&without));
@@ -198,7 +199,7 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
     fn hidden(section: &Settings, path: &str) -> Vec<String> {
         let keys = section.all_keys().filter(|key| key.to_json.is_none());
         let hidden = keys.flat_map(|key| match key.value_type {
-            // Shown with each route.
+            // The settings of `all_routes` are shown as part of each route.
             _ if key.name == "all_routes" => Vec::new(),
             ValueType::Object(below) => hidden(below, &join_key_path(path, key.name)),
             _ => vec![join_key_path(path, key.name)],
@@ -297,7 +298,7 @@ impl SampleValues {
             ValueType::AnyOf(several) => {
                 let all: Vec<_> = several.iter().map(Self::new).collect();
                 samples.valid = all.iter().flat_map(|one| one.valid.clone()).collect();
-                // Some take any text, and all others refuse an empty one.
+                // The empty string is invalid only if no alternative accepts arbitrary text.
                 let validation_error = |one: &Self| !one.invalid.is_empty();
                 samples
                     .invalid
@@ -335,7 +336,7 @@ fn different_values_of_a_setting_give_different_configurations() {
     let mut ignored = Vec::new();
     for (path, key) in all_keys().filter(|(_, key)| !matches!(key.value_type, ValueType::Ignored)) {
         let mut values = SampleValues::new(&key.value_type).valid;
-        // `off` and `false`, or a value and a list of it, are the same.
+        // Remove equivalent samples, such as `off` and `false`, or a value and a list with only that value.
         let mut seen = BTreeSet::new();
         values.retain(|value| {
             seen.insert(

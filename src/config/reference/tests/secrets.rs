@@ -109,7 +109,7 @@ impl SecretSetting {
             .map(|text| (format!("{text}{SECRET}"), SECRET.to_owned()));
         let alone = Some(SECRET).filter(|text| self.format.redact(text) != *text);
         let alone = alone.map(|text| (text.to_owned(), text.to_owned()));
-        // Of a hash, its digits are.
+        // For a hash, the secret part is the digits after the last colon.
         let digits = |text: &&str| {
             (
                 (*text).to_owned(),
@@ -132,7 +132,7 @@ fn secret_encodings(secret: &str) -> Vec<String> {
         hex.to_uppercase(),
         hex,
     ];
-    // By what stands before it, each byte is in one of three places. The ends depend on what is beside them.
+    // Base64 encodes groups of three bytes, so try all three alignments. Trim both ends, which depend on the adjacent bytes.
     forms.extend((0..3).map(|before| {
         let text = format!("{}{secret}", "x".repeat(before));
         let encoded = base64::engine::general_purpose::STANDARD_NO_PAD.encode(text);
@@ -214,7 +214,7 @@ fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
     let secret_settings = secret_settings().into_iter();
     for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
         let key = place.path.rsplit('.').next().unwrap();
-        // In these, an unset `${S}` can be literal text.
+        // In forwarded headers and query parameters, an unset `${S}` can be literal text, so use `${env:S}` there.
         let is_forwarded = place.path.contains("request_headers") || place.path.contains("request_query");
         for reference in [if is_forwarded { "${env:S}" } else { "${S}" }, "${file:s}"] {
             for (secret, expected) in [

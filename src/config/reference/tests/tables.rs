@@ -49,7 +49,7 @@ impl TableGenerator {
             let key = ROOT.keys.iter().find(|key| key.name == name);
             let key =
                 key.unwrap_or_else(|| panic!("{REFERENCE_FILE} has a table of `{name}`, which is no key"));
-            // What a whole section is for, the text around the table says.
+            // A section gets no row, because the text around the table describes it.
             if !matches!(key.value_type, ValueType::Object(_) | ValueType::ObjectList(_)) {
                 table.push_str(&render_row(name, key));
             }
@@ -96,7 +96,7 @@ fn render_row(path: &str, key: &Key) -> String {
     let default = match key.if_absent {
         IfAbsent::Required => "required".to_owned(),
         IfAbsent::Default(value) => format!("`{value}`"),
-        // Its keys have defaults of their own.
+        // A section shows no default, because each of its keys has one.
         IfAbsent::DocumentedDefault("none") if matches!(key.value_type, ValueType::Object(_)) => {
             "–".to_owned()
         }

@@ -1,9 +1,10 @@
 //! Parses and writes elements of the `Forwarded` header (RFC 7239). Does no I/O.
 //!
-//! A line is parsed from the right, where the nearest hop wrote, and each element is parsed independently. Text that a client
-//! put before an element, such as an unclosed quote, must not affect the element of a trusted proxy. A comma therefore always
-//! ends an element, even in a quoted string: RFC 7239 allows one there, but no node, protocol or host contains one. An element
-//! that is truncated this way has an odd number of quotes, and is invalid.
+//! A line is parsed from right to left, starting with the nearest hop. Each element is parsed independently, so that client
+//! text such as an unclosed quote cannot affect the element that a trusted proxy appends.
+//!
+//! A comma therefore always ends an element, even in a quoted string. RFC 7239 allows commas there, but no valid node, protocol
+//! or host contains one. An element that is cut at such a comma has an odd number of quotes, and is invalid.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -190,7 +191,7 @@ mod tests {
                 );
             }
         }
-        // A host that looks like an element is no element: its quotes are odd.
+        // An element injected into a quoted `host` value is rejected, because it has an odd number of quotes.
         assert_eq!(
             parse_client_addresses("for=192.0.2.1;host=\",for=6.6.6.6;x=\";proto=http")[0],
             None

@@ -93,23 +93,24 @@ mod tests {
     #[test]
     fn the_rightmost_untrusted_address_is_the_client() {
         let table: &[(&str, &[&str], &str)] = &[
-            // An untrusted peer is the client whatever it claims.
+            // An untrusted peer is the client, regardless of its headers.
             ("192.0.2.9", &["203.0.113.1"], "192.0.2.9"),
             ("10.0.0.1", &[], "10.0.0.1"),
             ("10.0.0.1", &["203.0.113.1"], "203.0.113.1"),
-            // What the client itself wrote stands left of what the first trusted proxy saw.
+            // An entry forged by the client is ignored, because it is left of the address that the first trusted proxy
+            // appended.
             ("10.0.0.1", &["198.51.100.7, 203.0.113.1"], "203.0.113.1"),
             (
                 "10.0.0.1",
                 &["198.51.100.7", "203.0.113.1, 10.2.2.2"],
                 "203.0.113.1",
             ),
-            // All trusted: the one furthest away.
+            // If all addresses are trusted, the leftmost one is the client.
             ("10.0.0.1", &["10.3.3.3, 10.2.2.2"], "10.3.3.3"),
-            // Nothing beyond an unreadable entry can be vouched for.
+            // The search stops at an invalid entry, because the entries left of it cannot be verified.
             ("10.0.0.1", &["203.0.113.1, unknown, 10.2.2.2"], "10.2.2.2"),
             ("10.0.0.1", &["203.0.113.1,"], "10.0.0.1"),
-            // Ports, brackets, mapped addresses.
+            // Entries can have ports or brackets, or be IPv4-mapped addresses.
             ("10.0.0.1", &["203.0.113.1:4711"], "203.0.113.1"),
             ("10.0.0.1", &["[2001:db8::1]:4711"], "2001:db8::1"),
             ("fd00::1", &["[2001:db8::1]"], "2001:db8::1"),
@@ -144,13 +145,13 @@ mod tests {
             ),
             ("10.0.0.1", &["for=198.51.100.7, for=unknown"], "10.0.0.1"),
             ("10.0.0.1", &["for=10.3.3.3, proto=http"], "10.0.0.1"),
-            // A quote that the client never closes does not hide what the proxy appends.
+            // An unclosed quote from the client does not hide the element that the proxy appends.
             (
                 "10.0.0.1",
                 &["for=\"198.51.100.7, for=203.0.113.1"],
                 "203.0.113.1",
             ),
-            // The other header says nothing here.
+            // Without a `Forwarded` header, the peer is the client. `X-Forwarded-For` is ignored.
             ("10.0.0.1", &[], "10.0.0.1"),
         ];
         for (peer, lines, expected) in table {
@@ -202,9 +203,9 @@ mod tests {
                 for forged_header in &claims {
                     headers.append(header.name(), forged_header.parse().unwrap());
                 }
-                // Untouched on the way, nothing that the client says counts.
+                // If the client connects directly, its forged headers are ignored.
                 prop_assert_eq!(client_ip(client, &headers, &trusted_networks(), header), client);
-                // Trusted proxies append whom they heard, to the last line or as a line of their own.
+                // Each trusted proxy appends the address of its peer, either to the last header line or as a new line.
                 let mut heard = client;
                 for hop in 0..hops {
                     let mut lines: Vec<Vec<u8>> =

@@ -1,4 +1,4 @@
-//! Normalizes request paths. `parse_request_path` handles encoded delimiters, `parameters` handles path parameters, and
+//! Normalizes request paths. `request_path` handles encoded delimiters, `parameters` handles path parameters, and
 //! `upstream_path` builds the path that is sent upstream.
 //!
 //! Routes and limits use the same normalized string, so that no alternative spelling of a path bypasses a route or a counter.
@@ -24,12 +24,13 @@ pub use upstream_path::RawPath;
 /// The policy for `%2F` and `%5C` in a path, which some servers treat as separators and others as data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EscapedSlashes {
-    /// Forwards them undecoded if both interpretations have the same effect, and otherwise rejects the request.
+    /// Forwards encoded slashes unchanged if treating them as separators or as data has the same effect. Otherwise rejects the
+    /// request.
     #[default]
     Check,
     /// Rejects the request.
     Refuse,
-    /// Treats them as data, and forwards them undecoded.
+    /// Treats encoded slashes as data, and forwards them unchanged.
     Pass,
 }
 
@@ -268,7 +269,7 @@ mod tests {
             ("/%61p%69/%7euser%2D1", "/api/~user-1"),
             // RFC 3986 §6.2.2.1: the digits are upper case; other encodings stay.
             ("/caf%c3%a9/a%20b/%3f%23%25", "/caf%C3%A9/a%20b/%3F%23%25"),
-            // What is decoded once is not decoded again.
+            // A path is decoded only once.
             ("/%2541", "/%2541"),
             // RFC 3986 §5.2.4.
             ("/a/b/../c", "/a/c"),
@@ -315,7 +316,7 @@ mod tests {
             ("/%+1", PathError::Encoding),
             ("/%\u{e9}", PathError::Encoding),
             ("/a%00", PathError::EncodedNul),
-            // What is `..` to a servlet container.
+            // Servlet containers treat these segments as `..`.
             ("/a/..;/b", PathError::DotParameter),
             ("/a/%2e.;x=1/b", PathError::DotParameter),
             ("/.;", PathError::DotParameter),

@@ -15,9 +15,10 @@ pub fn without_parameters(path: &str) -> String {
     normalize_segments(&strip_parameters(path, &DELIMITERS))
 }
 
-/// Returns the other ways, at most 14, in which servers that remove parameters can interpret the normalized `path`.
+/// Returns the alternative paths, at most 14, that servers can derive from the normalized `path` by removing its parameters.
 ///
-/// They differ in whether `%3B` starts a parameter, which encoded slashes separate segments, and whether those end a parameter.
+/// Servers differ in three ways: whether `%3B` starts a parameter, which encoded slashes separate segments, and whether an
+/// encoded slash ends a parameter.
 #[must_use]
 pub fn parameter_variants(path: &str, slashes: EscapedSlashes) -> BTreeSet<String> {
     let occur = |texts: &&&[&str]| texts.iter().all(|text| path.contains(text));

@@ -21,9 +21,11 @@ pub struct RequestPath<'p> {
 /// The alternative interpretations of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PathVariants {
-    /// The path with encoded slashes treated as separators. `None` if it has none, or they are not checked.
+    /// The path with encoded slashes treated as separators. `None` if the path has no encoded slashes, or if the policy is not
+    /// `EscapedSlashes::Check`.
     slashes_decoded: Option<Box<str>>,
-    /// The path with parameters removed, after any checked slashes are decoded. `None` if it has no parameters.
+    /// The path without its `;` parameters, or `None` if it has none. Under `EscapedSlashes::Check`, encoded slashes are
+    /// decoded first.
     without_parameters: Option<Box<str>>,
     /// The normal form with its punctuation decoded. `None` if none is encoded.
     punctuation_decoded: Option<Box<str>>,
@@ -142,10 +144,11 @@ impl<'p> RequestPath<'p> {
     }
 }
 
-/// Returns `normal` with its encoded slashes treated as separators, or `None` if resolving dot segments has removed them all.
+/// Returns the normalized path `normal` with its encoded slashes treated as separators. Returns `None` if normalization has
+/// left no encoded slashes.
 ///
 /// # Errors
-/// The result would have dot segments, which would lead a server to a path that no route or limit has checked.
+/// Fails if the result would contain dot segments. A server would resolve them to a path that no route or limit has checked.
 #[cold]
 fn slashes_decoded(normal: &str) -> Result<Option<Box<str>>, PathError> {
     let [slash, backslash] = ENCODED_SLASHES;
@@ -180,7 +183,7 @@ mod tests {
             ("/a%5Cb", "/a%5Cb", "/a/b"),
             ("/queues/%2F/q", "/queues/%2F/q", "/queues/q"),
             ("/a%2F", "/a%2F", "/a/"),
-            // Only encoded once more, they are data to everybody.
+            // A double-encoded slash is data to every server.
             ("/a%252Fb", "/a%252Fb", "/a%252Fb"),
             ("/x%2Fy/../a", "/a", "/a"),
         ] {

@@ -176,7 +176,7 @@ mod tests {
                 let written = RawPath::new(&path);
                 prop_assert_eq!(&normalize(written.as_str(), EscapedSlashes::Pass).unwrap(), &normal);
                 prop_assert_eq!(&RawPath::new(written.as_str()), &written);
-                // Whatever servers make of empty segments, no dots are left for them to resolve.
+                // No dot segments remain, so it does not matter how a server resolves them next to empty segments.
                 prop_assert!(!written.as_str().split('/').any(|segment| matches!(dot_count(segment), 1 | 2)));
                 let whole = [written.part(0..cut), written.behind(cut)].concat();
                 prop_assert_eq!(whole, written.as_str());

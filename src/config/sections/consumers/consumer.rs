@@ -33,7 +33,7 @@ pub(crate) fn read_groups_and_consumers(
     let mut consumers = Vec::with_capacity(sections.len());
     for section in sections {
         let consumer = read_consumer(section, names, is_declared, &mut used, report);
-        // The lists of a clone have no spare capacity.
+        // Cloning drops the spare capacity of the consumer's vectors.
         consumers.extend(consumer.iter().cloned());
     }
     (groups.into_iter().map(|found| found.value).collect(), consumers)

@@ -12,7 +12,8 @@ use crate::sections::names::{FirstUseLocations, check_unique};
 use crate::sections::syntax::{parse_file_path, pem};
 use crate::text::scalars::{BadValue, bool_to_on_off, fail, reject_placeholder, sanitize_for_message};
 
-/// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
+/// The maximum length of a JWT verification key in bytes. It is four times the size of an 8,192-bit RSA key, and also fits a
+/// certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
 
 /// Reads the JWT issuers of one consumer. An issuer must be unique, so that a token identifies one consumer.

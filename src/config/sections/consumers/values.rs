@@ -12,8 +12,8 @@ pub(super) fn parse_credential_hash(text: &str) -> Result<CredentialHash, BadVal
     credential(text, None)
 }
 
-/// Parses the hash of an API key or of the password of `username`, or hashes the text after `plain:`. Errors never include
-/// `text`.
+/// Parses a credential: an API key, or a password if `username` is set. `text` is either a hash, or `plain:` followed by the
+/// secret to hash. Errors never include `text`.
 pub(super) fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, BadValue> {
     if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
         reject_placeholder(secret)?;

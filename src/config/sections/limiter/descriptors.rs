@@ -42,7 +42,7 @@ impl DescriptorConfig {
                     json!({ "unit": format_time_unit(*period), "requests_per_unit": 0, "name": name });
             }
             DescriptorLimit::Rule { rule, name } if !self.options.replaces.is_empty() => {
-                // Only `read_rate_limit` has `replaces`, so there is one window.
+                // `replaces` can only be set in `rate_limit`, which defines exactly one window.
                 json["rate_limit"] = json!({
                     "unit": rule.windows.first().map(|window| format_time_unit(window.period)),
                     "requests_per_unit": rule.windows.first().map(|window| window.limit.hits()),
@@ -163,7 +163,7 @@ impl DescriptorReader<'_> {
             replaces,
         };
         if options.share_threshold && !path.rsplit('/').next().is_some_and(|last| last.contains('*')) {
-            // Reported at the value, which is what lacks the wildcard.
+            // Report the error at the descriptor's value, because the wildcard is missing there.
             let problem = "`share_threshold` requires a value with `*`";
             let remedy = "add a wildcard, or remove `share_threshold`";
             section.reject("value", problem, remedy);
@@ -184,7 +184,7 @@ impl DescriptorReader<'_> {
         })
     }
 
-    /// Reads the limit of a descriptor: either `windows`, as in rules, or `read_rate_limit`.
+    /// Reads the limit of a descriptor: either `windows`, as in rules, or `rate_limit`.
     fn read_limit(
         &self,
         section: &mut Section<'_>,

@@ -45,8 +45,10 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     })
 }
 
-/// Rejects rules in local mode whose counters a snapshot cannot restore. With `sync.audit`, replicated counts belong to the
-/// previous incarnation after a restart, and local mode enforces only the current one's.
+/// Rejects rules in local mode whose counters a snapshot cannot restore.
+///
+/// This happens with `sync.audit`, which replicates local counts. After a restart, those counts belong to the node's previous
+/// run, but local mode enforces only the counts of the current run.
 pub(crate) fn check_snapshot_restorable(
     at: &Location,
     limits: &LimitsConfig,

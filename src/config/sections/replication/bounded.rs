@@ -34,7 +34,8 @@ static ASSUMED_CLOCK_SKEW_MAX: Setting<Duration> = key("skew", Between("1ms", "1
     .to_json(|config| text(config.bounded.skew).into())
     .into_typed_setting();
 
-/// The default clock skew, many times what NTP allows. A starting node waits this long for its first share.
+/// The default tolerated clock skew, which is many times the error of NTP. A starting node waits this long before it gets its
+/// first share of tokens.
 const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
 
 static TOKEN_WAIT_MAX: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))

@@ -119,7 +119,8 @@ static IDENTITY_HASH_SECRET: Setting<String> = key("identity_secret", Text(&SECR
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
     .doc("Membership gossip interval. Does not affect counters.")
-    // A fifth of the delay that people notice. Three nodes then spend well under 1% of a core on membership.
+    // The default is a fifth of the delay that people notice. At this interval, three nodes spend well under 1% of a core on
+    // membership.
     .default("100ms")
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")
@@ -131,7 +132,8 @@ static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
         "Startup wait for a peer before counting alone; quadrupled while DNS does not list this node. \
          Without seeds, or if DNS twice lists only this node, only bounded rules wait.",
     )
-    // Thirty rounds of gossip: enough for pods that start together, short enough for a first node.
+    // The default is thirty gossip rounds. Pods that start together find each other in that time, and the first node of a
+    // cluster does not wait long.
     .default("3s")
     .flag("--join-grace", "DURATION")
     .help("Time to wait for a peer at startup before counting alone")

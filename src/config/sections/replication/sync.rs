@@ -70,7 +70,7 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
         "Minimum node count assumed when deciding how early to send updates. Set it to the cluster size. \
          Unlike `bounded.min_roster`, it never blocks requests.",
     )
-    // Assumes no nodes beyond the visible ones.
+    // By default, the cluster is assumed to consist only of the nodes that this node can see.
     .default("1")
     .flag("--min-replicas", "N")
     .help("Minimum number of nodes assumed when deciding how early to send updates")
@@ -126,7 +126,7 @@ static LEASE_WAIT_MAX: Setting<Duration> = key("confirmation_wait", Between("0s"
         "Burst protection in `gossip` mode: upper bound on the wait for a lease. Below it, the timeout \
          follows the measured round-trip time. `0s` disables waiting (pure eventual consistency).",
     )
-    // Equals `weir_rules::WAIT_MAX`.
+    // The default equals `PEER_WAIT_MAX` in `weir_rules`.
     .default("2s")
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")

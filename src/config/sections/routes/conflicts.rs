@@ -9,8 +9,8 @@ use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::schema::forms::REDACTED;
 
-/// Reports each route that repeats a match for the same host and listener, and so is unreachable. Also checks the size limits
-/// of the route table. `at` is the location of the route list, and `locate` returns that of a route.
+/// Reports each route that is unreachable because another route has the same match, host and listener. Also checks the size
+/// limits of the route table. `at` is the location of the route list, and `locate` returns the location of a route.
 pub(crate) fn report_ambiguous_routes<'n>(
     routes: &[RouteConfig],
     at: &Location,
@@ -89,7 +89,8 @@ struct RoutesWithSameMatch<'r> {
 }
 
 impl<'r> RoutesWithSameMatch<'r> {
-    /// Records `route`. Returns a route, possibly the same one, that already had the match on one of its listeners.
+    /// Records `route`. Returns the name of a conflicting route, which already has this match on one of the same listeners. A
+    /// route that repeats a match conflicts with itself.
     fn insert_and_find_conflict(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
         if route.listeners.is_empty() {
             let known = self.route_on_all_listeners.replace(&route.name);
@@ -127,8 +128,8 @@ fn route_regexes(route: &RouteConfig) -> Vec<&Pattern> {
     patterns
 }
 
-/// Describes a match as text. `value` formats the values that headers and query parameters are compared with. If it is
-/// injective, two matches have the same description exactly when they have the same conditions.
+/// Describes a match as text. `value` formats the expected values of headers and query parameters. If `value` is injective, two
+/// matches have the same description exactly when they have the same conditions.
 fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
     let path = match &one.path {
         PathMatch::Exact(path) => format!("the path `{path}`"),

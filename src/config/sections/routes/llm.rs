@@ -56,7 +56,8 @@ impl LlmConfig {
         })
     }
 
-    /// Adds the upstreams of `models` that `action` lacks. Their weight is zero, so only a model selects them.
+    /// Adds each upstream in `models` to `action`, unless it is already there. Added upstreams have weight zero, so they
+    /// receive only requests for their models.
     pub(crate) fn add_upstreams(
         &self,
         action: Option<RouteAction>,

@@ -1,7 +1,7 @@
-//! The keys `routes`, `read_route_defaults` and `routing`.
+//! The keys `routes`, `all_routes` and `routing`.
 //!
 //! - `settings`: declarations of matches and actions.
-//! - `policy_settings`: declarations that `read_route_defaults` shares.
+//! - `policy_settings`: declarations that routes share with `all_routes`.
 //! - `reader`: reads one route.
 //! - `basic_auth`: htpasswd users.
 //! - `external_auth`: authorization by an HTTP service.

@@ -33,7 +33,8 @@ impl RouteConfig {
     }
 }
 
-/// Returns whether the match accepts `GET /` without headers, which is how a passthrough connection is routed.
+/// Returns whether the match accepts `GET /` without headers. A TLS passthrough connection is routed as if it were that
+/// request.
 fn matches_root_path(one: &RouteMatch) -> bool {
     let has_path = match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => path == "/",

@@ -1,4 +1,4 @@
-//! Declares the policies and modifications that a route or `read_route_defaults` can set.
+//! Declares the policies and modifications that a route or the section `all_routes` can set.
 
 use std::time::Duration;
 

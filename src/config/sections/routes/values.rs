@@ -163,8 +163,8 @@ pub(crate) fn parse_mutable_header_name(text: &str) -> Result<HeaderName, BadVal
     Ok(name)
 }
 
-/// Reads the name of a request header that a route changes. A route may override the scheme and host that Weir reports, for example
-/// if TLS is terminated in front of it.
+/// Parses the name of a request header that a route changes. `X-Forwarded-Proto` and `X-Forwarded-Host` are allowed although
+/// Weir sets them, for example because TLS may be terminated in front of Weir.
 pub(crate) fn parse_mutable_request_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = parse_header_name(text)?;
     if matches!(name.as_str(), "x-forwarded-host" | "x-forwarded-proto") {
@@ -312,7 +312,7 @@ pub(crate) fn parse_redirect_host(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Parses the `Host` header to send upstream: `HOST_PATTERN` or `HOST:PORT`.
+/// Parses the `Host` header to send upstream: `HOST` or `HOST:PORT`.
 pub(crate) fn parse_upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
     let authority = text.parse::<Authority>().ok();
     let plain = |authority: &Authority| {

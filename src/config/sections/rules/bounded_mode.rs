@@ -12,7 +12,7 @@ use crate::schema::section_reader::Spanned;
 /// The longest window that bounded mode allows by default. A crashed node's allowance is lost until the window ends.
 pub const LONG_WINDOW_THRESHOLD: Duration = Duration::from_secs(3600);
 
-/// Reports the windows that are too long for bounded mode, if that is the rule's effective `mode`.
+/// Reports windows that are too long for bounded mode. Does nothing if the rule's effective `mode` is not bounded.
 pub(crate) fn check_long_windows(
     mode: SyncMode,
     windows: &[Spanned<WindowLimit>],

@@ -54,7 +54,7 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
     }
 }
 
-/// Returns `ip+path` for `by: [ip, path]`.
+/// Joins the parts of a `by` list with `+`. For example, `by: [ip, path]` gives `ip+path`.
 fn join_key_parts(section: &Section<'_>) -> Option<String> {
     let list = section
         .peek("by")

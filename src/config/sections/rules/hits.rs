@@ -94,7 +94,8 @@ impl HitsConfig {
         }
     }
 
-    /// Returns the cost of each route in `by_route`, which must exist and be in `scope`.
+    /// Returns the costs in `hits.by_route` by route name. Reports routes outside `scope`, and records the other routes in
+    /// `names` to check later that they exist.
     pub(crate) fn route_costs(
         &self,
         scope: &RuleScope,

@@ -94,7 +94,7 @@ fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
     if let Some(Value::Array(windows)) = json.get_mut("windows") {
         windows.sort_unstable_by_key(ToString::to_string);
     }
-    // Versions with different rules for a time zone count in different windows, which must show as a mismatch.
+    // Nodes with different data for a time zone would count in different windows, so their digests must differ.
     let rule_windows = rule.windows.iter();
     let zones = rule_windows.filter_map(|window| window.period.zone_fingerprint());
     if let Some(fingerprint) = zones.reduce(u64::wrapping_add) {

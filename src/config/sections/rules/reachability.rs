@@ -141,7 +141,8 @@ impl ReachabilityContext<'_> {
 const NO_AUTH_PROBLEM: &str = "requires a consumer, but no matching route has authentication";
 const NO_AUTH_REMEDY: &str = "set `auth: on` in `all_routes` or on a route";
 
-/// Reports each rule that an earlier, mutually exclusive rule shadows, and each `one_of` group with a single rule.
+/// Reports each rule that never applies because an earlier, mutually exclusive rule takes precedence. Also reports each
+/// `one_of` group with a single rule.
 fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
     let mut sets = HashMap::<_, Vec<&ParsedRule>>::new();
     let mut members = HashMap::<&str, usize>::new();

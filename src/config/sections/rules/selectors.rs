@@ -1,4 +1,4 @@
-//! The keys `for`, `exempt`, `deny` and `exclusive_group` of a rule, and the global `exempt` and `deny` lists.
+//! The keys `for`, `exempt`, `deny` and `one_of` of a rule, and the global `exempt` and `deny` lists.
 
 use weir_rules::{RuleError, Selector};
 
@@ -10,10 +10,10 @@ use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path_parser;
 use crate::text::scalars::{BadValue, fail, parse_name, sanitize_for_message};
 
-/// The maximum length of a selector in bytes. A header value in one may be a token.
+/// The maximum length of a selector in bytes. It leaves room for a token as the value of a header selector.
 const SELECTOR_BYTES_MAX: usize = 1024;
 
-/// The selector lists and the `exclusive_group` group of a rule.
+/// The selector lists and the `one_of` group of a rule.
 pub(crate) struct SelectorLists {
     pub(crate) applies_to: Vec<RuleSelector>,
     pub(crate) exempt: Vec<RuleSelector>,
@@ -28,7 +28,7 @@ pub(crate) struct GlobalSelectors {
     pub(crate) deny: Vec<Spanned<Selector>>,
 }
 
-/// Reads the selector lists and the `exclusive_group` group of a rule.
+/// Reads the selector lists and the `one_of` group of a rule.
 pub(crate) fn read(
     section: &mut Section<'_>,
     names: &mut NameRegistry,

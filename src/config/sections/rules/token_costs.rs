@@ -22,7 +22,7 @@ pub(crate) fn has_dollar_limits(rule: &Section<'_>) -> bool {
     usage.is_some_and(|text| parse_usage_is_priced(text) == Ok(true))
 }
 
-/// Wraps the parser `read` so that it also accepts amounts in dollars if `has_dollar_limits` is set.
+/// Wraps the parser `read` so that it also accepts dollar amounts if the rule counts money.
 pub(crate) fn allow_dollar_amounts<T>(
     counts_money: bool,
     read: impl Fn(&str) -> Result<T, BadValue> + Copy,

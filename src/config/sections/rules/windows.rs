@@ -23,7 +23,7 @@ pub(crate) fn read(
     if section.has("windows") || !has_other_quota {
         section.require_elements("windows", NO_LIMIT_REMEDY);
     }
-    // The text forms of the other kinds come from `--limit` and `weir limits set`.
+    // `windows` also accepts other kinds of limits in text form, because `--limit` and `weir limits set` pass them that way.
     let parse_window = allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>);
     let listed = section.values("windows", parse_window);
     let others = limit_kinds::read(section, counts_money, report);

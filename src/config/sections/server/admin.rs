@@ -15,7 +15,8 @@ use crate::text::scalars::{parse_secret, parse_socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .doc("Admin API address. Requires `token` unless loopback.")
-    // The port after the proxy's. Loopback, because the admin API can switch the sync mode of the whole cluster.
+    // The default port is the proxy's port plus one. The address is loopback, because the admin API can switch the sync mode
+    // of the whole cluster.
     .default("127.0.0.1:8001")
     .flag("--admin", "ADDR:PORT")
     .help("Admin API address; requires --admin-token unless it is a loopback address")

@@ -99,7 +99,7 @@ static CERTIFICATE: Settings = section(
 );
 
 /// Reads `listen`, a list of addresses or listener sections, and adds the listener names to `names`. Returns the listeners, and
-/// the indices of those with `forward_auth_listeners`. The list may be empty only if a program generated it, so that its [`Origin`] is
+/// the indices of those with `forward_auth`. The list may be empty only in a generated configuration, whose [`Origin`] is
 /// `Nowhere`.
 pub(crate) fn read(
     root: &mut Section<'_>,

@@ -139,7 +139,7 @@ static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Bytes(8192, 1_
 
 static HEADERS_MAX: Setting<usize> = key("headers_max", Integer(8, 1000))
     .doc("Maximum request header count.")
-    // Browsers send about twenty; hyper's own default.
+    // This is hyper's default. Browsers send about twenty headers.
     .default("100")
     .to_json(|config| json!(config.proxy.headers_max))
     .into_typed_setting();
@@ -176,7 +176,7 @@ static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Bytes(0, 1_048_576))
 
 static BODY_DISCARD_TIMEOUT: Setting<Duration> = key("discard_timeout", Between("100ms", "1h"))
     .doc("Time to drain a rejected request's body. Slower clients may miss the response.")
-    // nginx's `lingering_time`: 100 MB at 30 Mbit/s.
+    // The default equals nginx's `lingering_time`. It is enough to discard 100 MB at 30 Mbit/s.
     .default("30s")
     .to_json(|config| text(config.proxy.discard_timeout).into())
     .into_typed_setting();
@@ -204,7 +204,8 @@ static KEEP_ALIVE_TIMEOUT: Setting<Duration> = key("keep_alive_timeout", Between
 
 static TUNNEL_TIMEOUT: Setting<Duration> = key("tunnel_timeout", Between("100ms", "1day"))
     .doc("Idle timeout for WebSockets and other tunnels.")
-    // The value in HAProxy's manual. A tunnel may be idle for long, and neither end can be probed.
+    // The default comes from HAProxy's manual. It is long because a tunnel may be idle for a long time, and Weir cannot probe
+    // either end.
     .default("1h")
     .to_json(|config| text(config.proxy.tunnel_timeout).into())
     .into_typed_setting();
@@ -238,7 +239,8 @@ pub(crate) static PROXY: Settings = section(
     ],
 );
 
-/// Reads the section. Also returns the `client_ip_header` if it holds a single address.
+/// Reads the section `proxy`. Also returns the header name from `client_ip_header`, if that header carries a single address
+/// instead of a list.
 pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyConfig, Option<HeaderName>) {
     let mut section = root.section("proxy");
     let processors = surroundings.processors.unwrap_or(1).clamp(1, 256);

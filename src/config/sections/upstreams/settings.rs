@@ -13,7 +13,8 @@ const FAILURE_STATUS: ValueType = AnyOf(&[Integer(429, 429), Integer(500, 599)])
 
 pub(crate) static CONNECT_TIMEOUT: Setting<Duration> = key("connect_timeout", Between("1ms", "5m"))
     .doc("Connect timeout.")
-    // Connecting takes milliseconds within a data center. Two seconds survive one lost SYN, which is resent after one.
+    // Connecting takes milliseconds within a data center. Two seconds allow for one lost SYN, which is resent after one
+    // second.
     .default("2s")
     .into_typed_setting();
 
@@ -35,11 +36,13 @@ pub(crate) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Betwee
 
 pub(crate) static IDLE_CONNECTIONS_MAX: Setting<usize> = key("idle_connections", Integer(0, 65_536))
     .doc("Idle connection pool size per endpoint and worker.")
-    // The default `connections_max`: a smaller pool closes connections that the next burst reopens. Unused ones time out.
+    // Equal to the default `connections_max`. A smaller pool would close connections that the next burst must reopen. Unused
+    // connections time out anyway.
     .default("1024")
     .into_typed_setting();
 
-/// The idle timeout of pooled connections. The maximum is below that of most servers: 75 s in nginx, 60 s in load balancers.
+/// The idle timeout of pooled connections. It is meant to expire before the idle timeout of most servers: 75 s in nginx, 60 s
+/// in load balancers.
 pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
     key("idle_connection_timeout", Between("1ms", "50s"))
         .doc(
@@ -51,7 +54,7 @@ pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
 
 pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer(1, 1_000_000))
     .doc("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
-    // Envoy's default. It bounds sockets, and exceeds the concurrency of one server.
+    // Envoy's default. It bounds the number of sockets, and is more than one server handles concurrently.
     .default("1024")
     .into_typed_setting();
 
@@ -212,7 +215,7 @@ pub(crate) static HEALTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1m
 
 pub(crate) static HEALTHY_THRESHOLD: Setting<u32> = key("healthy_after", Integer(1, 100))
     .doc("Consecutive successes to become healthy.")
-    // One success may be luck.
+    // A single successful check does not show that the server has recovered.
     .default("2")
     .into_typed_setting();
 

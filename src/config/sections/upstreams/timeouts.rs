@@ -41,8 +41,11 @@ impl UpstreamTimeouts {
     }
 }
 
-/// Sets a route's missing `response_timeout` to its `total_timeout`, if only default timeouts of its upstreams are shorter.
-/// Returns the `idle_timeout` that the route needs by the same rule.
+/// Extends the default timeouts of a route's upstreams to the route's `total_timeout`.
+///
+/// If the route has no `response_timeout`, sets it to `total_timeout`. This happens only if some upstream's response timeout is
+/// shorter, and all such timeouts are defaults. Returns `total_timeout` as the route's idle timeout if the same condition holds
+/// for the upstreams' `idle_timeout`.
 pub(crate) fn extend_default_timeouts(
     action: &mut RouteAction,
     upstreams: &HashMap<String, UpstreamTimeouts>,
@@ -52,7 +55,7 @@ pub(crate) fn extend_default_timeouts(
         let timeouts = action
             .forwards()
             .filter_map(|forward| upstreams.get(&forward.upstream));
-        // Zero disables the total timeout, so every other one is shorter.
+        // A total timeout of zero means unlimited, so every upstream timeout counts as shorter.
         let mut shorter = timeouts
             .map(phase)
             .filter(|one| total.is_zero() || one.value < total)

@@ -1,4 +1,5 @@
-//! The members as the escrow sees them: their announced sync modes, and the candidates for a handoff.
+//! The cluster members that bounded mode knows, with their announced sync modes. Also chooses the successor for a token
+//! handoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,8 +14,9 @@ use super::modes::{AnnouncedMode, ModeHistory};
 use crate::bounded::handoff::{HandoffRecord, choose_successor};
 use crate::replica::ReplicaId;
 
-/// How long a departing node waits for a possible successor to be reported alive. The failure detector needs a few heartbeats,
-/// and a share can be taken before that. It is less than the three seconds that a node has for its handoff.
+/// How long a departing node waits for a possible successor to be reported alive. The failure detector needs a few heartbeats
+/// to report a peer alive, and a share can be taken sooner than that. The wait is shorter than the three seconds that a node
+/// has for its handoff.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(2);
 
 /// The state of one replica, as reported by the membership protocol.
@@ -22,7 +24,7 @@ const SUCCESSOR_WAIT: Duration = Duration::from_secs(2);
 pub struct MemberInfo {
     /// The replica's ID.
     pub replica: ReplicaId,
-    /// Its gossip address, which no other running process can have.
+    /// The replica's gossip address. No other running process can have the same address.
     pub address: SocketAddr,
     /// Whether the failure detector considers it alive.
     pub live: bool,
@@ -49,7 +51,8 @@ impl MemberInfo {
 pub(super) struct MemberTable {
     me: ReplicaId,
     members: Vec<MemberInfo>,
-    /// The last known addresses of roster members. Membership may forget a dead node before it returns.
+    /// The last known addresses of roster members. They are kept here because the membership protocol may forget a dead node
+    /// before the node returns.
     addresses: BTreeMap<ReplicaId, SocketAddr>,
     modes: BTreeMap<ReplicaId, ModeHistory>,
     /// The number of handoffs that each member is known to have accepted.
@@ -73,7 +76,8 @@ impl MemberTable {
         self.members = members;
     }
 
-    /// Records the members' announced modes and addresses, and the addresses of dead members in their roster records.
+    /// Records each member's announced sync mode and address. Also records the addresses of dead members that are listed in the
+    /// members' roster records.
     pub(super) fn record_modes_and_addresses(&mut self) {
         let records = self.members.iter().filter_map(|info| info.roster.as_ref());
         for (replica, address) in records.flat_map(|record| &record.addresses) {
@@ -159,8 +163,8 @@ impl MemberTable {
         successors
     }
 
-    /// Chooses a successor other than `except`. Prefers members that have taken a share, and falls back to new ones, as after a
-    /// rolling update that replaces all other nodes within one window.
+    /// Chooses the successor that receives this node's tokens, excluding `except`. Prefers members that have taken a share.
+    /// Falls back to new members, because a rolling update can replace all other nodes within one window.
     pub(super) fn choose_successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
         let among = |active| {
             let candidates = self

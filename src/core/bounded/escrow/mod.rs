@@ -36,9 +36,10 @@ pub use status::{EscrowStats, EscrowStatus, HandoffStatus, PeriodStatus};
 const BLOCKED_SHARE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a handoff while the departing node's rows are still being replicated.
 const HANDOFF_RETRY_INTERVAL: Duration = Duration::from_millis(5);
-/// The time that rows outlive their windows in addition to the maximum clock skew, for late messages.
+/// The extra time that rows are kept after their window ends, on top of the maximum clock skew. It allows for late messages.
 const ROW_RETENTION_MARGIN: Duration = Duration::from_secs(1);
-/// The interval for reading the bounded periods from the rules. A switch to bounded mode is announced seconds ahead.
+/// The interval at which the periods of bounded rules are read. Polling is sufficient, because a switch to bounded mode is
+/// announced seconds ahead.
 const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for other time-based work, such as forgetting dead members.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,13 +52,13 @@ pub trait LogProgress {
     fn has_rows(&self, replica: &ReplicaId) -> bool;
 }
 
-/// The changes made by [`Escrow::advance`]. The share table is already updated; the caller must apply them to existing rows, in
-/// field order.
+/// The changes made by [`Escrow::advance`]. The share table already reflects them. The caller must apply them to the existing
+/// rows, in the order of the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EscrowChanges {
     /// The replicas whose rows this node has taken over through a handoff.
     pub inherited: Vec<ReplicaId>,
-    /// The start times of the windows of which this node has just taken a share.
+    /// The start times of the windows for which this node has just taken a share.
     pub decided: Vec<UnixMillis>,
     /// The peers that have newly accepted a handoff.
     pub heirs: Vec<ReplicaId>,
@@ -111,7 +112,8 @@ pub struct Escrow {
     next_rules_poll_at: Duration,
     rule_periods: Vec<Period>,
     members: MemberTable,
-    /// The sync mode that this node applies. Its `from` may be earlier than the announced one.
+    /// The sync mode that this node applies. Its start time, `from`, may be earlier than the start time that the node
+    /// announced.
     applied_mode: AnnouncedMode,
     /// The start of each current window that has no share, with the reason.
     blocked_windows: BTreeMap<UnixMillis, NoShareReason>,
@@ -127,8 +129,10 @@ pub struct Escrow {
     is_handoff_pending: bool,
 }
 
-/// Returns how long rows must outlive their windows if clocks differ by up to `skew`; at least `grace`. A departing node must
-/// be able to report its consumption for as long as a successor can spend in the window by its own clock.
+/// Returns how long rows must be kept after their window ends if clocks differ by up to `skew`. The result is at least `grace`.
+///
+/// A successor with a slower clock can still spend tokens in the window. Until it no longer can, a departing node needs its
+/// rows to report its consumption.
 #[must_use]
 pub fn row_retention(grace: Duration, skew: Duration) -> Duration {
     grace.max(skew.saturating_add(ROW_RETENTION_MARGIN))
@@ -193,8 +197,8 @@ impl Escrow {
         }
     }
 
-    /// Reads the bounded periods from `limiter` and applies `applied_mode`, if the polling interval has elapsed. Returns
-    /// whether it has.
+    /// Reads the periods of the bounded rules from `limiter`, and applies `applied_mode`. Does nothing and returns `false` if
+    /// the polling interval has not elapsed.
     pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
         let is_due = now.monotonic >= self.next_rules_poll_at;
         if is_due {
@@ -210,8 +214,8 @@ impl Escrow {
         self.poll_timeout().is_some_and(|at| at <= now)
     }
 
-    /// Returns when to call [`Escrow::advance`] next: no later than the start of the next window of a bounded rule, because
-    /// requests wait for its share, and sooner while a share or a handoff is pending.
+    /// Returns when to call [`Escrow::advance`] next. This is no later than the start of the next window of a bounded rule,
+    /// because requests wait for that window's share. It is sooner while a share or a handoff is pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
         let is_idle = self.blocked_windows.is_empty() && !self.is_leaving();
@@ -233,7 +237,8 @@ impl Escrow {
         self.has_used_bounded_mode.then_some(deadline)
     }
 
-    /// Takes the available shares, accepts the complete handoffs, and advances this node's departure.
+    /// Takes the shares that have become available, accepts the handoffs whose rows have all arrived, and advances this node's
+    /// departure.
     pub fn advance(&mut self, now: UnixMillis, logs: &impl LogProgress) -> EscrowChanges {
         self.latest_time = now.max(self.latest_time);
         let mut outcome = EscrowChanges::default();
@@ -258,7 +263,8 @@ impl Escrow {
         outcome
     }
 
-    /// Sets the number of distinct nodes required for a first share, if no member is known to have taken one.
+    /// Sets the number of distinct nodes that must join before this node takes a share. It applies only while no member is
+    /// known to have taken a share.
     pub fn set_min_roster(&mut self, min_roster: usize) {
         self.roster.set_min_roster(min_roster);
     }
@@ -275,11 +281,13 @@ impl Escrow {
         self.has_used_bounded_mode.then(|| self.handoff.record())
     }
 
-    /// Removes `node` from the roster. The operator must ensure that its process has stopped permanently. Returns the removed
-    /// replicas. If one is still running behind a partition, up to one extra limit may be admitted.
+    /// Removes `node` from the roster, and returns the removed replicas. The operator must ensure that the node's process has
+    /// stopped permanently. If a removed replica is still running behind a partition, the cluster may admit up to twice the
+    /// limit.
     ///
     /// # Errors
-    /// The node is not in the roster or its only incarnation is alive, among other [`ForgetError`]s. The roster is unchanged.
+    /// Returns a [`ForgetError`], for example if the node is not in the roster or its only incarnation is alive. The roster is
+    /// unchanged.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Result<Vec<ReplicaId>, ForgetError> {
         self.latest_time = now.max(self.latest_time);
         if !self.has_used_bounded_mode {
@@ -316,8 +324,10 @@ impl Escrow {
         }
     }
 
-    /// Publishes the handoff. The caller guarantees that this node's log up to `version` has all its consumption in bounded
-    /// rows, and that it grants no more tokens. Call it again while [`Escrow::awaits_release`] is true.
+    /// Publishes the handoff of this node's tokens. Call it repeatedly while [`Escrow::awaits_release`] is true.
+    ///
+    /// The caller guarantees that this node grants no more tokens, and that its log up to `version` records all tokens that it
+    /// has consumed.
     pub fn handle_released(&mut self, version: u64, logs: &impl LogProgress) {
         if self.departure != DeparturePhase::Announced {
             return;
@@ -429,9 +439,11 @@ impl Escrow {
         self.roster.take(start, self.latest_time).map(|_| ())
     }
 
-    /// Checks that all members use bounded mode for windows that start at `start`, because a member in another mode admits
-    /// without tokens. The check is skipped if this node uses another mode: then only rules with an explicit `bounded` mode use
-    /// shares, and those are bounded on every node.
+    /// Checks that all members use bounded mode for windows that start at `start`. A member in another mode would admit
+    /// requests without tokens.
+    ///
+    /// The check is skipped if this node's cluster-wide mode is not bounded. In that case only rules with an explicit `bounded`
+    /// mode use shares, and those rules are bounded on every node.
     fn check_members_use_bounded(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let announced = |member: &ReplicaId| self.members.mode_of(member, start);
         let local = if start > self.applied_mode.from {
@@ -468,7 +480,7 @@ impl Escrow {
                         .extend(entries.map(|entry| entry.replica.clone()));
                 }
                 Err(HandoffError::Incomplete { .. }) => self.is_handoff_pending = true,
-                // No other error is transient.
+                // The other errors are permanent, so they need no retry.
                 Ok(false) | Err(_) => {}
             }
         }
@@ -478,7 +490,8 @@ impl Escrow {
         self.departure != DeparturePhase::Staying
     }
 
-    /// Checks whether the successor has accepted the handoff, and chooses another one if it never can.
+    /// Checks whether the successor has accepted the handoff. Chooses a new successor if the current one can no longer accept
+    /// it.
     fn advance_departure(&mut self, logs: &impl LogProgress) {
         let DeparturePhase::HandingOff(successor) = &self.departure else {
             return;

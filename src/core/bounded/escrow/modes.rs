@@ -31,7 +31,7 @@ impl ModeHistory {
     /// Records an announcement of `mode`. A node's announcements arrive in order, but some may be missed.
     pub(super) fn record(&mut self, mode: AnnouncedMode) {
         if (mode.version, mode.mode) == (self.current.version, self.current.mode) {
-            // A repeated announcement keeps the earlier start, to which the node has already committed.
+            // A repeated announcement keeps the earlier start time, because the node has already committed to that time.
             self.current.from = self.current.from.min(mode.from);
         } else {
             // If a version was skipped, another mode may have applied in between.
@@ -71,7 +71,7 @@ mod tests {
         assert_eq!(at(&modes), [gossip, bounded, bounded, bounded]);
         modes.record(announced_mode(2, SyncMode::Gossip, 30));
         assert_eq!(at(&modes), [None, bounded, bounded, gossip]);
-        // What was said in between is not known.
+        // Version 3 was missed, so the mode of earlier windows is unknown.
         modes.record(announced_mode(4, SyncMode::Bounded, 40));
         assert_eq!(at(&modes), [None, None, None, bounded]);
     }

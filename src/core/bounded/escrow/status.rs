@@ -51,11 +51,11 @@ pub struct HandoffStatus {
 pub struct EscrowStats {
     /// The number of members that have not departed, including this node.
     pub members: u64,
-    /// The number of those members that are dead or do not list this node.
+    /// The number of roster members that have not departed, but are dead or do not list this node in their roster.
     pub members_missing: u64,
     /// The number of shares taken since startup.
     pub shares_decided: u64,
-    /// The number of current windows of which this node has no share.
+    /// The number of current windows for which this node has no share.
     pub shares_blocked: u64,
     /// The number of replicas whose tokens this node has received through handoffs.
     pub inherited: u64,

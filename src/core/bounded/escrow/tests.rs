@@ -165,7 +165,7 @@ impl Node {
         self.escrow.blocked_windows.get(&UnixMillis(start))
     }
 
-    /// Returns the node's own and inherited share of the window that starts at `start`.
+    /// Returns the sum of the node's own and inherited shares of the window that starts at `start`.
     fn share(&self, start: u64) -> u64 {
         self.share_table
             .share_of(|_| true, LIMIT, KEY, window_starting_at(start))
@@ -209,7 +209,7 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
         nodes[0].no_share_reason(10_000),
         Some(&NoShareReason::BootSkew { after })
     );
-    // It wakes for the retry, and in the very millisecond in which the next window starts.
+    // The escrow asks to be polled for the retry, and again exactly when the next window starts.
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(13_100)));
     nodes[0].advance(19_950, &ALL_LOGS_RECEIVED);
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(20_000)));
@@ -222,7 +222,7 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
     assert_eq!((nodes[0].share(20_000), total_shares(&nodes, 20_000)), (40, 40));
     gossip_among(&mut nodes, 20_001);
     assert_eq!(total_shares(&nodes, 20_000), LIMIT);
-    // A window that ended keeps its share for a grace, and then no longer.
+    // The share of an ended window is kept for the grace period, and then dropped.
     gossip_among(&mut nodes, 31_000);
     assert_eq!(
         (total_shares(&nodes, 20_000), total_shares(&nodes, 30_000)),
@@ -264,7 +264,7 @@ fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counte
     gossip_among(&mut nodes, 13_000);
     assert!(nodes[0].member_info().roster.is_none() && nodes[0].escrow.poll_timeout().is_none());
     assert_eq!(nodes[0].escrow.status().members, []);
-    // Of those in sight once a rule becomes bounded, who has left is not counted.
+    // When a rule becomes bounded, known nodes that have already left do not become members.
     (nodes[1].is_live, nodes[1].has_left, nodes[2].is_live) = (false, true, false);
     gossip_among(&mut nodes, 14_000);
     nodes[0].set_rules(14_001, announced_mode(1, SyncMode::Bounded, 19_000));
@@ -284,10 +284,10 @@ fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded(
         node.escrow.applied_mode = GOSSIP_MODE;
     }
     gossip_among(&mut nodes, 3_000);
-    // Rules that are bounded by themselves are, while the cluster is not.
+    // Rules with an explicit bounded mode have shares even if the cluster-wide mode is not bounded.
     gossip_among(&mut nodes, 10_000);
     assert_eq!(total_shares(&nodes, 10_000), LIMIT);
-    // Two hear of the switch in time, one late: it decided the window from 20 s as gossip.
+    // Two nodes learn of the switch in time. The third learns late, and uses gossip mode for the window that starts at 20 s.
     let switch = announced_mode(1, SyncMode::Bounded, 15_000);
     for node in &mut nodes[..2] {
         node.mode = switch;
@@ -312,7 +312,7 @@ fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded(
     assert_eq!(nodes[0].no_share_reason(20_000), Some(&gossips));
     gossip_among(&mut nodes, 30_000);
     assert_eq!(total_shares(&nodes, 30_000), LIMIT);
-    // The way back: the windows before the switch stay bounded, and have shares.
+    // After a switch away from bounded mode, the earlier windows stay bounded and have shares.
     let back = announced_mode(2, SyncMode::Local, 45_000);
     for node in &mut nodes {
         node.mode = back;
@@ -385,7 +385,7 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     nodes[2].escrow.handle_members(members, UnixMillis(21_020));
     nodes[2].advance(21_020, &logs);
     assert!(nodes[2].escrow.is_settled());
-    // The next window has two members; the heir forgets what it inherited with its windows.
+    // The next window has two members. The successor drops the inherited state when the inherited windows expire.
     (nodes[2].is_live, nodes[2].has_left) = (false, true);
     gossip_among(&mut nodes, 30_000);
     assert_eq!(total_shares(&nodes[..2], 30_000), LIMIT);
@@ -404,7 +404,7 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
     for leaver in [1, 2] {
         nodes[leaver].escrow.leave(UnixMillis(21_000));
     }
-    // Neither has heard of the other's mark, so each may name the other.
+    // Neither node knows that the other is leaving, so each may choose the other as its successor.
     for leaver in [1, 2] {
         nodes[leaver].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
     }
@@ -431,7 +431,7 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
     nodes[0].is_live = true;
     gossip_among(&mut nodes, 21_020);
     assert!(nodes[1].escrow.is_settled() && nodes[2].escrow.is_settled());
-    // Nobody is left to inherit from the last one.
+    // The last node has no successor.
     nodes[0].escrow.leave(UnixMillis(22_000));
     gossip_among(&mut nodes, 22_010);
     nodes[0].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
@@ -506,7 +506,7 @@ fn a_node_that_is_back_at_its_address_takes_its_share_again_though_nobody_says_t
         gossip_among(&mut nodes, 20_000);
         nodes[2].is_live = false;
         gossip_among(&mut nodes, 21_000);
-        // All others are replaced after it, one by one.
+        // The other nodes are then replaced one by one.
         for former in [2, 0, 1] {
             let name = nodes[former].escrow.me.node.to_string();
             let now = 22_000 + 1_000 * former as u64;
@@ -566,7 +566,7 @@ fn a_node_that_returns_to_others_who_never_met_it_still_replaces_its_former_life
     gossip_among(&mut nodes, 20_000);
     nodes[2].is_live = false;
     gossip_among(&mut nodes, 21_000);
-    // Membership forgets the dead, and then the others are replaced, one by one.
+    // Membership forgets the dead node, and then the other nodes are replaced one by one.
     nodes.truncate(2);
     for (index, name) in [(0, "a"), (1, "b")] {
         let now = 100_000 * (index as u64 + 1);
@@ -618,10 +618,13 @@ fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_no
     );
 }
 
-/// A cluster with random gossip, restarts, departures and crashes. Tokens are summed over all nodes that may have spent them: a
-/// dead node may have spent all of its own, and a completed handoff has transferred all of them. Nodes also spend tokens, and
-/// replicate rows and logs. Rows expire after the grace period, and a log is dropped once its owner is gone and none of its
-/// rows remain.
+/// A simulated cluster with random gossip, restarts, departures and crashes. Its nodes spend tokens, and replicate rows and
+/// logs.
+///
+/// Tokens are summed over all nodes that may have spent them. A dead node may have spent all its tokens. A node that completed
+/// a handoff has transferred all its tokens.
+///
+/// Rows expire after the grace period. A log is dropped once its owner is gone and none of its rows remain.
 struct Simulation {
     nodes: Vec<Node>,
     rng: SmallRng,
@@ -660,7 +663,7 @@ impl Simulation {
         let mut node = Node::with_skew(self.clock_skew_ms, &name, self.now_ms + ahead_ms, 2, BOUNDED_MODE);
         node.clock_offset_ms = ahead_ms;
         node.set_rules(self.now_ms, BOUNDED_MODE);
-        // Whatever it consumes later, its log has begun.
+        // The node's log starts at version 1, before the node consumes any tokens.
         node.storage.received_versions.insert(node.escrow.me.clone(), 1);
         self.nodes.push(node);
     }
@@ -810,7 +813,7 @@ impl Simulation {
                 self.nodes[someone].escrow.leave(now);
             }
             1 if live.len() > 2 => {
-                // A crash, and its return under the same id.
+                // The node crashes, and restarts with the same node ID.
                 self.nodes[someone].is_live = false;
                 let name = self.nodes[someone].escrow.me.node.to_string();
                 self.boot_node(Some(name));
@@ -925,7 +928,8 @@ fn what_a_leaver_spent_is_known_as_long_as_an_heir_may_spend_in_the_window_by_it
     sim.now_ms = start + 2_000;
     (0..200).for_each(|_| sim.spend_random_tokens(0));
     assert_eq!(sim.admitted_by_window[&start], LIMIT / 3);
-    // By its clock the window has been over for a second; the heir hears of it later, when it is still open there.
+    // By the departing node's clock, the window ended a second ago. The successor receives the handoff later, while the window
+    // is still open by its own clock.
     sim.now_ms = start + PERIOD_MS - 4_900;
     sim.nodes[0].escrow.leave(UnixMillis(sim.now_ms + 5_900));
     sim.advance_node(0);

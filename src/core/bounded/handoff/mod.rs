@@ -1,9 +1,10 @@
 //! The handoff of a departing replica's tokens to a successor.
 //!
-//! Tokens exist implicitly for every key, so they cannot be granted key by key: the departing replica publishes one handoff.
-//! Once the successor has received all the rows involved, it owns the shares, grants and consumption of that replica, and of
-//! those that it had inherited from, in every open window. Ownership only determines which rows a replica sums; the rows
-//! themselves do not change.
+//! Tokens exist implicitly for every key, so they cannot be granted key by key. Instead, the departing replica publishes one
+//! handoff. The handoff covers its shares, grants and consumption in every open window, including those that it inherited.
+//!
+//! The successor owns all of these once it has received the rows involved. Ownership only determines which rows a replica sums;
+//! the rows themselves do not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +23,8 @@ use crate::replica::ReplicaId;
 pub struct HandoffRecord {
     /// Increases with every change within one incarnation of the owner.
     pub version: u64,
-    /// The owner's handoff. Once it is set, the owner no longer spends, grants or inherits tokens.
+    /// The handoff of the replica that publishes this record. Once it is set, that replica no longer spends, grants or inherits
+    /// tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub will: Option<Handoff>,
     /// The departing replicas whose handoffs the owner has accepted. They wait for this acknowledgement.
@@ -37,7 +39,8 @@ pub struct Handoff {
     pub heir: ReplicaId,
     /// One entry for the departing replica, and one for each replica that it inherited from.
     pub estate: Vec<HandoffEntry>,
-    /// The distinct member lists that the shares of the entries refer to by index.
+    /// The distinct member lists under which the handed-off shares were taken. Each share in `estate` refers to a list by
+    /// index.
     pub memberships: Vec<Vec<ReplicaId>>,
 }
 
@@ -46,7 +49,8 @@ pub struct Handoff {
 pub struct HandoffEntry {
     /// The replica whose rows the successor takes over.
     pub replica: ReplicaId,
-    /// The last version of its log, which covers all tokens that it consumed or granted.
+    /// The last version of the replica's log. The log up to this version records all tokens that the replica consumed or
+    /// granted.
     pub final_version: u64,
     /// Its shares, each as a window start and an index into [`Handoff::memberships`].
     pub shares: Vec<(UnixMillis, usize)>,
@@ -58,7 +62,7 @@ pub enum HandoffError {
     /// The record has no handoff for this replica.
     #[error("no handoff names this node as its recipient")]
     NoWill,
-    /// Rows in which the departing replica may have consumed tokens have not all been received.
+    /// This replica is still missing rows in which the departing replica may have consumed tokens.
     #[error("counters of {replica} are replicated only up to version {held} of {needed}")]
     Incomplete {
         /// The replica whose rows are missing.
@@ -95,8 +99,8 @@ struct InheritedShares {
 }
 
 impl HandoffRecord {
-    /// The maximum serialized size, at which a record fits in one membership datagram. A larger handoff is not published, and
-    /// its tokens are lost until their windows end.
+    /// The maximum serialized size of a record, chosen so that it fits in one membership datagram. A larger handoff is not
+    /// published, and its tokens are lost until their windows end.
     pub const BYTES_MAX: usize = 48 * 1024;
 
     /// Serializes the record as JSON, for a membership key-value pair.
@@ -138,12 +142,13 @@ impl HandoffState {
         &self.local_record
     }
 
-    /// Accepts the handoff in the record of `leaver`. `held` returns the version up to which a replica's log was received
-    /// without gaps. Returns whether anything was inherited; if so, each row must recompute its [`HandoffState::allowance`]
-    /// before it spends the inherited tokens. Accepting a handoff again has no effect.
+    /// Accepts the handoff in the record of `leaver`, and returns whether anything was inherited. Accepting a handoff again has
+    /// no effect. `held` returns the version up to which a replica's log was received without gaps.
+    ///
+    /// If the result is `true`, each row must recompute its [`HandoffState::allowance`] before it spends the inherited tokens.
     ///
     /// # Errors
-    /// An [`HandoffError`]. `Incomplete` clears once the missing rows arrive.
+    /// A [`HandoffError`]. After `Incomplete`, a retry succeeds once the missing rows have arrived.
     pub fn execute(
         &mut self,
         leaver: &ReplicaId,
@@ -180,13 +185,15 @@ impl HandoffState {
         Ok(true)
     }
 
-    /// Publishes a handoff of all tokens to `successor`. From now on this replica must neither admit nor grant in bounded rows,
-    /// and `final_version` must be the end of its log with every such row released. `taken` has the memberships under which it
-    /// took shares.
+    /// Publishes a handoff of all tokens to `successor`. After this call, this replica must neither admit hits nor grant tokens
+    /// in bounded rows.
     ///
-    /// A share is included if `is_open` is true for its window start. That must hold, and rows must be retained, for as long as
-    /// any successor can spend in the window. If `has_rows` is false for a replica that this one inherited from, it consumed
-    /// nothing in the open windows. The successor then does not need its log, which may no longer exist.
+    /// - `final_version` must be the last version of this replica's log, after all bounded rows were released.
+    /// - `taken` lists the memberships under which this replica took shares.
+    /// - `is_open` selects the shares to include, by window start. It must return `true`, and the rows must be retained, for as
+    ///   long as any successor can spend in the window.
+    /// - `has_rows` returns `false` for a predecessor that consumed nothing in the open windows. The successor then does not
+    ///   need that predecessor's log, which may no longer exist.
     ///
     /// # Errors
     /// [`HandoffError::Bequeathed`] if there is a handoff already, [`HandoffError::Malformed`] if it would be too large to
@@ -230,8 +237,8 @@ impl HandoffState {
         Ok(())
     }
 
-    /// Stops requiring the log of each inherited replica for which `has_rows` is now false. Its rows may expire while the
-    /// successor is still waiting for that log.
+    /// Updates the published handoff so that the successor no longer waits for the logs of predecessors that have no rows left,
+    /// according to `has_rows`. A predecessor's rows may expire while the successor is still waiting for its log.
     pub fn ease(&mut self, has_rows: impl Fn(&ReplicaId) -> bool) {
         let Some(handoff) = &mut self.local_record.will else {
             return;
@@ -246,12 +253,14 @@ impl HandoffState {
         self.local_record.version += u64::from(is_changed);
     }
 
-    /// Redirects the handoff to `successor`, if the record `first` of the first successor shows that it is leaving without
-    /// having accepted the handoff, and so never can. A successor that is only unreachable may have accepted it, and is not
-    /// replaced.
+    /// Redirects the handoff to `successor` if the original successor can never accept it.
+    ///
+    /// `first` is the original successor's record. It must show that the original successor is leaving and has not accepted the
+    /// handoff. A successor that is only unreachable is not replaced, because it may have accepted the handoff.
     ///
     /// # Errors
-    /// [`HandoffError::NoWill`] if there is no handoff, [`HandoffError::Pending`] while the first successor may own the tokens.
+    /// [`HandoffError::NoWill`] if there is no handoff, [`HandoffError::Pending`] while the original successor may own the
+    /// tokens.
     pub fn revise(&mut self, first: &HandoffRecord, successor: &ReplicaId) -> Result<(), HandoffError> {
         let is_safe = first.will.is_some() && !first.executed.contains(&self.me);
         let is_safe = is_safe || !self.safety_rules.get().safe_handoff_redirect;
@@ -264,8 +273,8 @@ impl HandoffState {
         Ok(())
     }
 
-    /// Returns whether the successor's record acknowledges the handoff, so that this replica may stop. Until then, no other
-    /// node is certain to have its rows.
+    /// Returns whether the successor's record acknowledges the handoff. This replica may stop only after that, because until
+    /// then it may hold the only copy of its rows.
     #[must_use]
     pub fn is_executed(&self, successor: &HandoffRecord) -> bool {
         successor.executed.contains(&self.me) || !self.safety_rules.get().wait_for_handoff_ack
@@ -281,9 +290,11 @@ impl HandoffState {
         self.inherited_shares.keys()
     }
 
-    /// Returns the total tokens that this replica may consume for one key and window: its own and inherited shares, plus the
-    /// grants to itself and to the inherited replicas, minus the consumption of those replicas. `taken` is its own membership.
-    /// `received` and `consumed` return a replica's totals in the stored rows.
+    /// Returns the total tokens that this replica may consume for one key and window. The total is the sum of its own and
+    /// inherited shares, plus the grants to it and its predecessors, minus the tokens that its predecessors consumed.
+    ///
+    /// `taken` is the membership under which this replica took its own share. `received` and `consumed` return a replica's
+    /// totals in the stored rows.
     #[must_use]
     pub fn allowance(
         &self,
@@ -302,8 +313,10 @@ impl HandoffState {
         )
     }
 
-    /// Drops the inherited shares of expired windows, and the replicas that then have neither shares nor rows. A share is kept
-    /// if its window start is in `open`, or is after `clock` because the departed replica's clock was ahead.
+    /// Drops the inherited shares of expired windows. Then drops the predecessors that have neither shares nor rows left.
+    ///
+    /// A share is kept if its window start is in `open`. It is also kept if its window starts after `clock`, which happens if
+    /// the departed replica's clock was ahead.
     pub fn retain(&mut self, open: &[UnixMillis], clock: UnixMillis, has_rows: impl Fn(&ReplicaId) -> bool) {
         self.inherited_shares.retain(|replica, part| {
             part.memberships
@@ -312,8 +325,8 @@ impl HandoffState {
         });
     }
 
-    /// Drops the acknowledgements for departed replicas that are no longer `known` and have nothing inherited left. No node
-    /// waits for them, and accepting such a handoff again would add no tokens.
+    /// Drops the handoff acknowledgement of each departed replica for which `known` is false and no inherited state remains. No
+    /// node waits for such an acknowledgement, and accepting the handoff again would add no tokens.
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         let before = self.local_record.executed.len();
         let inherited = &self.inherited_shares;

@@ -46,7 +46,7 @@ fn handoffs_chain_and_the_last_successor_owns_the_unspent_tokens() {
     assert_eq!(b.execute(&replica("a"), a.record(), |_| 5), Ok(true));
     assert_eq!(b.execute(&replica("a"), a.record(), |_| 0), Ok(false));
     assert!(a.is_executed(b.record()));
-    // a consumed 4 of its 4; of b's 4 and a grant of 2 to a that came late, 6 are left to b.
+    // Replica a consumed its whole share of 4. Replica b may consume 6: its own share of 4, plus a late grant of 2 to a.
     let row = (12, KEY, WINDOW);
     let received = |id: &ReplicaId| if *id == replica("a") { 2 } else { 0 };
     let consumed = |id: &ReplicaId| if *id == replica("a") { 4 } else { 1 };
@@ -59,7 +59,7 @@ fn handoffs_chain_and_the_last_successor_owns_the_unspent_tokens() {
     let text = b.record().to_text();
     let record = HandoffRecord::from_text(&text).unwrap();
     assert_eq!(&record, b.record());
-    // The whole chain's rows must be held, not only those of the last leaver.
+    // The successor needs the rows of every replica in the handoff chain, not only those of the last one.
     let held = |id: &ReplicaId| if *id == replica("b") { 9 } else { 4 };
     assert!(matches!(
         c.execute(&replica("b"), &record, held),
@@ -171,10 +171,10 @@ fn a_handoff_omits_expired_shares_and_logs() {
     let part = |replica: &ReplicaId, version, shares| (replica.clone(), version, shares);
     assert_eq!(named(&b, true, true), [part(&of_b, 9, 1), part(&of_a, 5, 1)]);
     assert_eq!(named(&b, true, false), [part(&of_b, 9, 1), part(&of_a, 0, 1)]);
-    // What a was granted and did not spend is in its rows.
+    // Replica a stays in the handoff, because its rows record the grants that it did not spend.
     assert_eq!(named(&b, false, true), [part(&of_b, 9, 0), part(&of_a, 5, 0)]);
     assert_eq!(named(&b, false, false), [part(&of_b, 9, 0)]);
-    // Its rows end while the heir waits for its log.
+    // The rows of replica a expire while the successor waits for a's log.
     b.bequeath(&replica("c"), 9, [&membership("b")], |_| true, |_| true)
         .unwrap();
     let held = |id: &ReplicaId| if *id == of_b { 9 } else { 0 };
@@ -185,7 +185,7 @@ fn a_handoff_omits_expired_shares_and_logs() {
     b.ease(|_| false);
     assert_eq!(b.record().version, version + 1);
     assert_eq!(c.execute(&of_b, b.record(), held), Ok(true));
-    // By its clock the window may be yet to start.
+    // The shares are kept if the window has not started yet by the successor's clock.
     c.retain(&[], UnixMillis(WINDOW.start.0 - 1), |_| false);
     assert_eq!(c.memberships().count(), 2);
     c.retain(&[], WINDOW.start, |_| false);

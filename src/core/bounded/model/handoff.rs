@@ -47,7 +47,7 @@ struct Replica {
     consumed_tokens: u64,
     /// The received log version of each replica.
     received_log_versions: Vec<u64>,
-    /// Every record it published.
+    /// All handoff records that the replica has published.
     published_records: Vec<HandoffRecord>,
 }
 

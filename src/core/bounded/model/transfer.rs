@@ -47,7 +47,8 @@ enum Action {
         replica: usize,
         hits: u64,
     },
-    /// A request for `hits` finds too few tokens and waits; 0 means that it gave up.
+    /// A client request that costs `hits` waits because the replica has too few tokens. A `hits` of 0 means that the request
+    /// stops waiting.
     WaitForTokens {
         replica: usize,
         hits: u64,
@@ -168,7 +169,7 @@ impl Model for TransferModel {
                     .map(|peer| (peer, 1));
                 let requests = state.rows[at].modify(|row| {
                     row.poll_count += 1;
-                    // Far enough apart that what was lost is asked for again.
+                    // Polls are one second apart, which is long enough for lost token requests to be repeated.
                     let now = Duration::from_secs(row.poll_count as u64);
                     row.token_exchange
                         .poll_asks(now, row.remaining_tokens(), (1, 1), peers)

@@ -41,8 +41,8 @@ impl Roster {
         }
     }
 
-    /// Records that `replica` takes no share of windows that start after `until`. If the list of departed replicas is full, it
-    /// stays a member, which is the safe choice.
+    /// Records that `replica` takes no share of windows that start after `until`. If the list of departed replicas is full, the
+    /// replica stays a member, which is the safe choice.
     pub(super) fn mark_departed(&mut self, replica: &ReplicaId, until: UnixMillis) {
         if *replica == self.me {
             // A replica announces its own departure only through `leaving_at`, so another node must have removed this one.
@@ -63,16 +63,16 @@ impl Roster {
         self.mark_departed(replica, self.latest_time.plus(self.config.skew));
     }
 
-    /// Stops taking shares, keeping the first reason. Every reason is published as a departure, so that no member waits for
-    /// this replica.
+    /// Stops taking shares. If a reason is already recorded, it is kept. For any reason, the roster record announces a
+    /// departure, so that no member waits for this replica.
     pub(super) fn stop_taking_shares(&mut self, end: StopReason) {
         self.stop_reason = self.stop_reason.or(Some(end));
         let clock = self.latest_time;
         self.local_record.leaving_at.get_or_insert(clock);
     }
 
-    /// Retires the older incarnations of each node. They had stopped when the newest one started, which by any member's clock
-    /// is at most the maximum skew after its own start time.
+    /// Marks the older incarnations of each node as departed. They had stopped by the time the newest incarnation started.
+    /// Their departure time is that start time plus the maximum clock skew, so that it holds on every member's clock.
     fn retire_older_incarnations(&mut self) {
         let known = || {
             let record = &self.local_record;
@@ -96,7 +96,8 @@ impl Roster {
         for (replica, until) in superseded.collect::<Vec<_>>() {
             if replica == self.me {
                 self.stop_taking_shares(StopReason::Superseded);
-                // The newer incarnation is also why other nodes removed this one.
+                // `Superseded` replaces `Forgotten`, because other nodes removed this replica when they saw the newer
+                // incarnation.
                 let earlier_reason = self.stop_reason.filter(|end| *end != StopReason::Forgotten);
                 self.stop_reason = earlier_reason.or(Some(StopReason::Superseded));
             } else if self.config.retire_on_restart {
@@ -121,8 +122,10 @@ impl Roster {
         });
     }
 
-    /// Evicts the earliest departed replica that no window still needs, and returns whether there was one. Otherwise a node in
-    /// a restart loop would fill the list within [`DEPARTED_RETENTION`], and its incarnations would stay members.
+    /// Evicts the oldest departed replica that no window still needs. Returns whether a replica was evicted.
+    ///
+    /// Without eviction, a node in a restart loop would fill the list of departed replicas within [`DEPARTED_RETENTION`]. Its
+    /// further incarnations would then stay members.
     fn evict_oldest_departed(&mut self) -> bool {
         let earliest = self.first_undecided_window();
         let departed = self.local_record.departed.iter();

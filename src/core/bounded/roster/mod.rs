@@ -21,9 +21,11 @@ use super::safety_rules::ActiveSafetyRules;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
 
-/// How long a departed replica is retained after no window needs it, so that a delayed record cannot add it as a member again.
-/// This is longer than membership retains dead nodes and their records. Each incarnation of a node in a restart loop is
-/// gossiped for this long.
+/// How long a departed replica is remembered after the last window that needs it. This prevents a delayed record from adding
+/// the replica as a member again.
+///
+/// The duration is longer than the membership protocol keeps dead nodes and their records. Each incarnation of a node in a
+/// restart loop is gossiped for this long.
 const DEPARTED_RETENTION: Duration = Duration::from_secs(20 * 60);
 
 /// The maximum number of window starts tracked at once. Each period needs only a few, and there are few periods.
@@ -34,12 +36,14 @@ const TRACKED_WINDOW_STARTS_MAX: usize = 1024;
 pub struct RosterConfig {
     /// The maximum difference between two members' clocks (S in `docs/internals/bounded.md`).
     pub skew: Duration,
-    /// The number of distinct nodes required for a first share, if no member is known to have taken one.
+    /// The number of distinct nodes that must join before a replica takes a share. It applies only while no member is known to
+    /// have taken a share.
     pub min_roster: usize,
-    /// How long after startup a replica without known peers waits before it starts a roster alone. Peers of its previous
-    /// incarnation may still find it.
+    /// How long after startup a replica without known peers waits before it starts a roster alone. The wait gives the peers of
+    /// its previous incarnation time to contact it.
     pub listen: Duration,
-    /// Whether a replica that starts a roster alone also waits for a window that begins after its startup, like all others.
+    /// Whether a replica that starts a roster alone must wait for a window that begins after its startup. Replicas with peers
+    /// always wait.
     pub strict_start: bool,
     /// Whether a new incarnation of a node proves that the old process has stopped.
     pub retire_on_restart: bool,
@@ -48,8 +52,10 @@ pub struct RosterConfig {
     pub forget_after: Option<Duration>,
 }
 
-/// One replica's view of the roster. It merges received records, and produces the record to publish and, once per window start,
-/// the membership under which the replica takes its share.
+/// One replica's view of the roster, which lists the replicas that divide a bounded limit.
+///
+/// It merges the records of peers, and produces the record to publish. For each window start, it decides once which members
+/// this replica divides the limit with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Roster {
     me: ReplicaId,
@@ -60,10 +66,12 @@ pub struct Roster {
     /// The members that the failure detector considers dead, and since when.
     dead_members: BTreeMap<ReplicaId, UnixMillis>,
     decided_memberships: BTreeMap<UnixMillis, Arc<Membership>>,
-    /// The window starts up to `pruned_at` that can still be decided. All later starts can be, too.
+    /// The start times, up to `pruned_at`, of the windows whose members can still be decided. Windows that start after
+    /// `pruned_at` can always be decided.
     undecided_window_starts: BTreeSet<UnixMillis>,
     pruned_at: UnixMillis,
-    /// The latest wall-clock time seen. It never decreases, so a member added after a decision is never dated before it.
+    /// The latest wall-clock time seen. It never decreases, so a member that is added after a share was taken never gets an
+    /// earlier timestamp than that share.
     latest_time: UnixMillis,
     stop_reason: Option<StopReason>,
     full: bool,
@@ -121,7 +129,8 @@ impl Roster {
         }
     }
 
-    /// Sets the number of distinct nodes required for a first share, if no member is known to have taken one.
+    /// Sets the number of distinct nodes that must join before this replica takes a share. It applies only while no member is
+    /// known to have taken a share.
     pub fn set_min_roster(&mut self, min_roster: usize) {
         self.config.min_roster = min_roster;
     }
@@ -139,7 +148,8 @@ impl Roster {
         }
     }
 
-    /// Marks `peer` as departed after it announced its shutdown without a roster record that says so. It counts no more hits.
+    /// Marks `peer` as departed. Used when the peer has announced its shutdown, but its roster record does not show the
+    /// departure. A peer counts no more hits after that announcement.
     pub fn handle_goodbye(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if *peer != self.me && self.local_record.members.contains_key(peer) {
             self.update_local_record(now, |roster| roster.mark_departed_now(peer));
@@ -203,8 +213,8 @@ impl Roster {
         }
     }
 
-    /// Returns the membership under which this replica takes its share of windows that start at `start`. It is fixed by the
-    /// first success; until then a later call may succeed.
+    /// Returns the membership under which this replica takes its share of windows that start at `start`. The first successful
+    /// call fixes the membership for that start time. A failed call can be retried.
     ///
     /// # Errors
     /// The reason why there is no share: [`NoShareReason`].
@@ -239,9 +249,11 @@ impl Roster {
         self.update_local_record(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }
 
-    /// Removes `node`. The operator must ensure that its process has stopped permanently. If it has several incarnations, the
-    /// newest stays unless it is dead too. Returns the removed replicas: none if the list of departed ones is full. If one is
-    /// still running, up to one extra limit may be admitted.
+    /// Removes `node` from the roster, and returns the removed replicas. If the node has several incarnations, the newest is
+    /// removed only if it is dead. Nothing is removed if the list of departed replicas is full.
+    ///
+    /// The operator must ensure that the node's process has stopped permanently. If a removed replica is still running, the
+    /// cluster may admit up to twice the limit.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
         let member_ids = self.local_record.members.keys();
@@ -258,8 +270,8 @@ impl Roster {
         gone.into_iter().filter(has_departed).collect()
     }
 
-    /// Drops the memberships of past windows whose start is not in `open`, and the replicas that departed before every window
-    /// that can still be decided. A dropped window cannot be reopened.
+    /// Drops the memberships of past windows whose start is not in `open`. A dropped window cannot be reopened. Also drops the
+    /// replicas that departed before the earliest window that can still be decided.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
         let is_open = |start: &&UnixMillis| {
             **start > self.pruned_at

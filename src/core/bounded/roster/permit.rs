@@ -32,8 +32,8 @@ impl Roster {
         }
     }
 
-    /// Checks that the window starts after this replica's start time plus the maximum skew. Any replica that spent tokens
-    /// before this one started did so in earlier windows.
+    /// Checks that the window starts after this replica's start time plus the maximum clock skew. Replicas that stopped before
+    /// this replica started cannot have spent tokens in such a window.
     pub(super) fn check_booted_before_window(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let skew = if self.rules.get().wait_skew_after_boot {
             self.config.skew
@@ -48,8 +48,8 @@ impl Roster {
         }
     }
 
-    /// Checks that the newest record of every other member has listed this replica since before the window. That member's own
-    /// share of the window, whether taken yet or not, then accounts for this replica.
+    /// Checks that every other member added this replica to its roster before the window started, according to the member's
+    /// newest record. This ensures that each member counts this replica when it computes its own share of the window.
     pub(super) fn check_listed_by_peers(
         &self,
         members: &[&ReplicaId],
@@ -102,8 +102,8 @@ impl Roster {
         Ok(())
     }
 
-    /// Returns whether this replica may take a share of windows already in progress, as the only member. After discovery has
-    /// found no peer, it can only re-admit hits whose counts were lost in a crash.
+    /// Returns whether this replica, as the only member, may take a share of windows that are already in progress. Discovery
+    /// has found no peer, so the only risk is admitting hits again whose counts were lost in a crash.
     pub(super) fn can_start_alone(&self, members: &[&ReplicaId]) -> bool {
         self.is_alone(members) && self.config.min_roster <= 1 && !self.config.strict_start
     }

@@ -140,7 +140,8 @@ fn a_founder_of_one_listens_first_and_whoever_is_heard_meanwhile_ends_it() {
     });
     let mut a = boot(&lax);
     assert_eq!(a.take(unix_millis(1), unix_millis(799)), listening);
-    // Nor does it take the whole of a window that starts meanwhile: its former life's peers may share that.
+    // The replica also takes no share of a window that starts during discovery, because the peers of its previous incarnation
+    // may share that window.
     assert_eq!(a.take(unix_millis(601), unix_millis(799)), listening);
     assert_eq!(a.take(unix_millis(1), unix_millis(800)).unwrap().divisor(), 1);
     let mut found_again = boot(&lax);
@@ -209,7 +210,7 @@ fn a_dead_member_blocks_joiners_until_it_is_forgotten() {
             since
         })
     );
-    // The record that a holds of b does not list c: a keeps its share, and counts three.
+    // Replica a's copy of b's record does not list c. Replica a still takes its share, and counts three members.
     assert_eq!(a.take(unix_millis(3000), unix_millis(3000)).unwrap().divisor(), 3);
     assert_eq!(a.forget(&ib.node, unix_millis(3000)), vec![ib.clone()]);
     exchange_records(&mut a, &mut c, (&ia, &ic), 3000);
@@ -306,7 +307,7 @@ fn a_node_that_restarts_all_the_time_is_one_member_until_a_long_window_needs_all
     }
     assert_eq!(a.record().members.len(), 2);
     assert_eq!(a.record().departed.len(), RosterRecord::ENTRIES_MAX);
-    // A window of an hour that is not decided yet began before all of those that are remembered.
+    // An undecided one-hour window started before all the recorded departures, so none of them can be evicted.
     let mut a = Roster::new(replica("a", 10), roster_config(1));
     a.retain(&[unix_millis(900)], unix_millis(900));
     for n in 1..=lives {

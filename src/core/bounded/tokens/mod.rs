@@ -10,21 +10,21 @@ use smallvec::SmallVec;
 
 use super::safety_rules::ActiveSafetyRules;
 
-/// The most peers with an outstanding token request. One grant from each is enough, and more would scatter the remaining
-/// tokens.
+/// The maximum number of peers with an outstanding token request. One grant from each of them is enough, and asking more peers
+/// would scatter the remaining tokens.
 const OPEN_REQUESTS_MAX: usize = 3;
 
-/// The first and the longest timeout before an unanswered token request is repeated: a few round trips in one data centre, and
-/// short enough for several attempts before a waiting request times out.
+/// The initial timeout before an unanswered token request is repeated; `RETRY_DELAY_MAX` is the longest. It covers a few round
+/// trips in one data centre, and allows several attempts before a waiting client request times out.
 pub(super) const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_millis(80);
 
-/// The delay before a peer that reported having no tokens is asked again, because the notice that it gained some may have been
-/// lost. One message per second is cheap compared to the requests that are denied meanwhile.
+/// The delay before a peer that reported having no tokens is asked again. The retry is needed because the peer's notification
+/// of new tokens may have been lost. One message per second is cheap compared to the requests that are denied meanwhile.
 pub(super) const EMPTY_PEER_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns the total that a replica may consume in one row: its own and inherited shares, plus the grants to it and to the
-/// replicas that it succeeded, less what those replicas `consumed`.
+/// Returns the total tokens that a replica may consume in one row. The total is the sum of its own and inherited shares, plus
+/// the grants to it and its predecessors, minus the tokens that its predecessors `consumed`.
 pub fn token_allowance(
     shares: u64,
     grants: impl IntoIterator<Item = u64>,
@@ -34,7 +34,7 @@ pub fn token_allowance(
     consumed.into_iter().fold(all, u64::saturating_sub)
 }
 
-/// The token balance of one row, shared by decisions and transfers.
+/// The token balance of one row. Both rate limit decisions and grants to peers spend from it.
 pub trait TokenAccount {
     /// Returns the hits that this replica can still admit.
     fn left(&self) -> u64;
@@ -48,9 +48,9 @@ pub trait TokenAccount {
 pub struct TokenRequest {
     /// The cumulative tokens that the requester has received from this grantor.
     pub held: u64,
-    /// The value to which the requester wants `held` raised.
+    /// The cumulative tokens that the requester wants to have received from this grantor; the desired value of `held`.
     pub target: u64,
-    /// The number of tokens missing for the requester's largest waiting request; 0 for a prefetch.
+    /// The number of tokens that the requester lacks for its largest waiting client request; 0 for a prefetch.
     pub need: u64,
 }
 
@@ -63,8 +63,8 @@ pub struct TokenReply {
     pub empty: bool,
 }
 
-/// One replica's token requests and grants for one row. It exists only for rows that sent or received a request. `P` identifies
-/// a peer: its index in the replication core.
+/// One replica's token requests and grants for one row. It exists only for rows with a sent or received token request. `P`
+/// identifies a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TokenExchange<P> {
     received_by_peer: SmallVec<[(P, u64); 2]>,
@@ -81,7 +81,7 @@ struct RequestState {
     retry_at: Option<Duration>,
     /// The number of unanswered requests.
     attempts: u8,
-    /// Whether the peer's last reply said that it has no tokens, and no gain has been reported since.
+    /// Whether the peer's last reply said that it has no tokens, and the peer is not known to have gained any since.
     is_peer_out_of_tokens: bool,
 }
 
@@ -128,8 +128,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .map_or(0, |(_, hits)| *hits)
     }
 
-    /// Records a retroactive grant of `hits` to `recipient`, which spent them before this replica held them. The caller must
-    /// consume the same amount.
+    /// Records a retroactive grant of `hits` tokens to `recipient`. The recipient spent these tokens before this replica became
+    /// their owner. The caller must deduct the same amount from this replica's balance.
     pub fn grant_in_arrears(&mut self, recipient: P, hits: u64) {
         let granted = entry_or_default(&mut self.granted_by_peer, recipient);
         *granted = granted.saturating_add(hits);
@@ -173,7 +173,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         gained
     }
 
-    /// Stops treating `peer` as out of tokens, because it received a grant or a handoff, or was unreachable.
+    /// Stops treating `peer` as out of tokens. Called when the peer has received a grant or a handoff, or has been unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
         let mut state = self.open_requests.iter_mut();
         if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_peer_out_of_tokens) {
@@ -181,8 +181,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// Handles a peer's token request. `has_priority` is true if the requester has the higher [`super::priority`] for this row.
-    /// The grant is deducted from `account` before this returns.
+    /// Handles a peer's token request. `has_priority` is true if the requester has the higher
+    /// [`super::token_contention_priority`] for this row. The grant is deducted from `account` before this returns.
     pub fn handle_ask(
         &mut self,
         requester: P,
@@ -204,9 +204,11 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// Returns the most tokens to grant: half of `left`, and at least `need` if available. A request ahead of demand rounds
-    /// down, so the last token moves only when it is needed. If both replicas lack tokens for a waiting request, one grants all
-    /// and the other none, because halves would move back and forth forever.
+    /// Returns the maximum number of tokens to grant: half of `left`, or `need` if that is larger, but never more than `left`.
+    ///
+    /// For a prefetch, the half is rounded down, so that the last token moves only when it is needed. If both replicas lack
+    /// tokens for a waiting request, the one with the lower priority grants all its tokens and the other grants none. Granting
+    /// halves would move tokens back and forth forever.
     fn grantable_tokens(&self, left: u64, need: u64, has_priority: bool) -> u64 {
         let is_short = self.max_waiting_cost > left;
         match (is_short, need > 0 && has_priority) {
@@ -217,10 +219,10 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// Returns the token requests to send now. There are none while enough tokens are left or all requests are in flight.
+    /// Returns the token requests to send now. Returns none while enough tokens are left or all requests are in flight.
     ///
-    /// `batch` is the amount to request unless a waiter needs more: an even part of the limit. `peers` are the live peers, each
-    /// with an estimate of its remaining tokens.
+    /// `batch` is the default amount to request, an even part of the limit. More is requested if a waiting client request needs
+    /// it. `peers` are the live peers, each with an estimate of its remaining tokens.
     pub fn poll_asks(
         &mut self,
         now: Duration,

@@ -100,7 +100,7 @@ fn a_repeated_or_replayed_ask_moves_nothing_twice() {
             .granted,
         6
     );
-    // One who claims to hold what was never granted gets nothing.
+    // A requester that claims to have received more than was granted gets no new tokens.
     assert_eq!(
         exchange
             .handle_ask(1, token_request(7, 100, 9), true, &mut account)
@@ -135,7 +135,7 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
             .granted,
         3
     );
-    // With enough for its own waiter it is no rival, whoever goes first.
+    // The grantor has enough tokens for its own waiting request, so priority does not matter.
     let mut account = fixed_account(6);
     assert_eq!(
         giver
@@ -164,7 +164,7 @@ fn of_two_needs_that_only_one_can_have_one_is_served_and_the_other_denied_for_ce
         b.set_largest_waiter(4);
         let mut served = [false; 2];
         for round in 1..=3 {
-            // Both ask before either hears an answer, which is when halves would go back and forth.
+            // Both replicas send requests before either gets a reply. Granting halves would then move tokens back and forth.
             served[0] |= !served[0] && try_admit_waiter(&mut a, &mut pa, 4);
             served[1] |= !served[1] && try_admit_waiter(&mut b, &mut pb, 4);
             let of_a = a.poll_asks(NOW * (round * 100), pa.left(), (0, 1), [(1, 5)]);
@@ -217,7 +217,7 @@ fn the_richest_are_asked_three_at_a_time_and_again_only_after_a_pause() {
         [2, 4, 5].map(|peer| (peer, token_request(0, 4, 0)))
     );
     assert!(exchange.poll_asks(NOW, 0, (1, 4), peers).is_empty());
-    // An answer makes room for the next, and who is empty is not asked again.
+    // A reply allows a request to the next peer. A peer that has no tokens is not asked again.
     exchange.handle_answer(
         4,
         TokenReply {
@@ -274,7 +274,7 @@ fn a_denial_is_certain_once_all_live_peers_are_empty_and_until_something_is_hear
             .poll_asks(NOW * 500, 0, (1, 1), [(1, 0), (2, 0)])
             .is_empty()
     );
-    // They may have gained since, and what said so may have got lost.
+    // The peers may have gained tokens since, and their notifications may have been lost.
     assert_eq!(exchange.poll_timeout(NOW), Some(NOW + EMPTY_PEER_RETRY_DELAY));
     for (at, asked) in [
         (NOW + EMPTY_PEER_RETRY_DELAY, 2),

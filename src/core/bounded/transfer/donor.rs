@@ -76,8 +76,8 @@ impl TokenTransfers {
         reply
     }
 
-    /// Notifies the peers that last got an empty reply that `left` tokens are now available. If that is too few for a local
-    /// waiting request, notifies only the peers with a higher priority.
+    /// Notifies peers that `left` tokens are now available, if the last reply to them said that there were none. If a local
+    /// waiting request needs more than `left` tokens, only peers with a higher priority are notified.
     pub(crate) fn notify_tokens_available(
         &mut self,
         context: KnownState<'_>,

@@ -14,11 +14,11 @@ use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
 
-/// How long after the start of a window a replica can still expect its share: the decision takes one round of gossip. Until
-/// then, having no tokens is not final.
+/// How long after the start of a window a replica can still expect to get its share. Deciding a share takes one round of
+/// gossip. During this time, a lack of tokens is treated as temporary.
 const SHARE_DECISION_GRACE: Duration = Duration::from_secs(1);
 
-/// The shares of this replica, and the departed replicas that it succeeded.
+/// The shares of this replica, and the departed replicas whose tokens it has inherited.
 #[derive(Default)]
 pub(super) struct TokenHoldings {
     /// The share table. Without one, no tokens are transferred.
@@ -46,7 +46,7 @@ impl TokenHoldings {
         }
     }
 
-    /// Forgets the predecessors that have no spendable tokens left.
+    /// Forgets the departed replicas whose inherited tokens can no longer be spent.
     pub(super) fn prune_inherited_replicas(&mut self, origins: &Origins) {
         let shares = self.shares.as_ref();
         self.inherited_replicas.retain(|(id, _)| {
@@ -60,8 +60,8 @@ impl TokenHoldings {
         self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(SHARE_DECISION_GRACE)
     }
 
-    /// Returns whether this replica became the only member after the windows at `start` began. Earlier replicas may have spent
-    /// tokens in them.
+    /// Returns whether this replica started as the only member while the windows that begin at `start` were in progress.
+    /// Earlier replicas may have spent tokens in those windows.
     pub(super) fn joined_mid_window(&self, start: UnixMillis) -> bool {
         self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
     }

@@ -1,8 +1,11 @@
 //! The protocol that transfers tokens of bounded rows between replicas.
 //!
-//! It owns the transfer state of each row ([`RowTransfers`]) and schedules the token requests; [`super::tokens::Rights`]
-//! decides the amounts. In any order of messages, an allowance rises only to the tokens that this replica owns: its own and
-//! inherited shares, plus grants that were deducted before they were sent, less what its predecessors consumed.
+//! This module owns the transfer state of each row ([`RowTransfers`]) and schedules the token requests;
+//! [`super::tokens::TokenExchange`] decides the amounts.
+//!
+//! Regardless of message order, a row's allowance never exceeds the tokens that this replica owns. These are its own and
+//! inherited shares, plus received grants, minus the consumption of its predecessors. A grantor deducts each grant before
+//! sending it.
 //!
 //! In reading order: `holdings` (the tokens held without transfers), `row_transfers` (the state of one row), `requester`
 //! (requests tokens), `donor` and `account` (grant them). This file applies the results to the counter table.
@@ -45,7 +48,8 @@ pub struct TransferStats {
     pub received: u64,
     /// Replies received that said the peer has no tokens.
     pub answers_empty: u64,
-    /// Rows that currently have transfer state: they sent or received a token request, or a peer reported a grant.
+    /// The number of rows that currently have transfer state. A row gets this state when a token request is sent or received
+    /// for it, or when a peer reports a grant.
     pub rows: u64,
     /// Rows for which every live peer has replied that it has no tokens.
     pub exhausted: u64,
@@ -90,13 +94,13 @@ impl TokenTransfers {
         self.peers_support_transfers = is_supported;
     }
 
-    /// Stops requesting and granting tokens because this replica is leaving. Tokens granted to it would be unusable until its
-    /// successor has them.
+    /// Stops requesting and granting tokens because this replica is leaving. Any tokens that it received now would be unusable
+    /// until its successor inherits them.
     pub(crate) fn stop_for_departure(&mut self) {
         self.is_leaving = true;
     }
 
-    /// Returns whether this replica has a share table, so that its requests can be short of tokens.
+    /// Returns whether this replica has a share table. Only then can a client request lack tokens.
     pub(crate) fn has_shares(&self) -> bool {
         self.holdings.has_shares()
     }
@@ -127,7 +131,7 @@ impl TokenTransfers {
         }
     }
 
-    /// Returns the grants of `subject` for `row`, as they are sent to peers.
+    /// Returns the grants that the replica `subject` has made in `row`, in the form that is sent to peers.
     pub(crate) fn grants_made_by(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
         self.rows
             .get(&row)
@@ -152,19 +156,21 @@ impl TokenTransfers {
 
     // Roster decisions.
 
-    /// Applies a newly decided share to the existing rows of the windows that begin at `start`, and notifies the peers that got
-    /// an empty reply.
+    /// Applies a newly decided share to the existing rows of the windows that begin at `start`. Notifies the peers that were
+    /// last told that this replica has no tokens.
     pub(crate) fn apply_decided_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
         context.counters.reassess(start, |row, view| {
-            // This comes first, because requests spend tokens as soon as the row has them.
+            // Deduct before raising the allowance, because requests spend tokens as soon as the row has them.
             self.deduct_departed_hits(context, row, view);
             self.allowance(context, row, view)
         });
         self.recompute_allowances(context, |window_start| window_start == start);
     }
 
-    /// Deducts the hits of departed replicas from a window that this replica took over as the only member. Its share is the
-    /// whole limit, including tokens already spent. Hits that no grant covers are recorded as grants from this replica.
+    /// Deducts the hits of departed replicas from `row`, if this replica started as the only member during the row's window.
+    ///
+    /// This replica's share is then the whole limit, which includes the tokens that the departed replicas already spent. Their
+    /// hits are recorded as grants from this replica, unless a known grant already covers them.
     pub(crate) fn deduct_departed_hits(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
         if !view.bounded || !self.holdings.joined_mid_window(view.key.window.start) {
             return;
@@ -199,12 +205,12 @@ impl TokenTransfers {
         self.recompute_allowances(context, |_| true);
     }
 
-    /// Forgets the predecessors that have no spendable tokens left.
+    /// Forgets the departed replicas whose inherited tokens can no longer be spent.
     pub(crate) fn prune_inherited_replicas(&mut self, origins: &Origins) {
         self.holdings.prune_inherited_replicas(origins);
     }
 
-    /// Records that `successors` have received a handoff, so their earlier empty replies no longer count.
+    /// Records that `successors` have inherited tokens through a handoff, and discards their earlier "no tokens" replies.
     pub(crate) fn record_successors(&mut self, context: KnownState<'_>, successors: &[ReplicaId]) {
         let hashes: Vec<u64> = successors.iter().map(replica_hash).collect();
         for row in self.rows_where(|_, _| true) {
@@ -215,8 +221,8 @@ impl TokenTransfers {
         }
     }
 
-    /// Recomputes the allowance of the rows with transfers whose window start satisfies `starts`, and notifies the peers that
-    /// got an empty reply.
+    /// Recomputes the allowance of each row that has transfer state and whose window start satisfies `starts`. Notifies the
+    /// peers that were last told that this replica has no tokens.
     fn recompute_allowances(&mut self, context: KnownState<'_>, starts: impl Fn(UnixMillis) -> bool) {
         let of_start = |row: &RowRef, _: &RowTransfers| {
             let window = context.counters.window_of(*row);
@@ -235,7 +241,7 @@ impl TokenTransfers {
 
     // Membership changes.
 
-    /// Discards the empty replies of `peers`, which were unreachable and may have missed updates.
+    /// Discards the "no tokens" replies of `peers`, because those peers were unreachable and may have missed updates.
     pub(crate) fn discard_empty_replies(&mut self, origins: &Origins, peers: &[OriginIndex]) {
         let peers = peers.iter().filter_map(|peer| origins.get(*peer));
         let hashes: SmallVec<[u64; 4]> = peers.map(Origin::id_hash).collect();
@@ -289,8 +295,10 @@ impl TokenTransfers {
         }
     }
 
-    /// Applies an increase of a peer's count of `row` by `hits` to the counter table. Outside of bounded mode this is an
-    /// addition, which preserves an inherited count and takes constant time for any number of replicas.
+    /// Updates the counter table after a peer's count of `row` has increased by `hits`.
+    ///
+    /// Outside bounded mode, `hits` is added to the stored total instead of recomputing it. This preserves an inherited count,
+    /// and takes constant time for any number of replicas.
     pub(crate) fn add_peer_hits(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
         if self.rows.contains_key(&row) || !context.counters.is_plain_sum(row) {
             self.recompute_peer_hits(context, row);
@@ -299,9 +307,11 @@ impl TokenTransfers {
         }
     }
 
-    /// Stores the hits that peers are known to have admitted in `row`, for decisions to read. Granted tokens are subtracted,
-    /// because the local count already includes them; the two counts add up to the cluster's total. If the row is exhausted,
-    /// all tokens that are not held here count as admitted, so that no request waits in vain.
+    /// Recomputes the hits that peers are known to have admitted in `row`, and stores them for rate limit decisions.
+    ///
+    /// Granted tokens are subtracted, because the local count already includes them. The local count and the peers' hits then
+    /// add up to the cluster's total. If no peer has tokens left, all tokens that this replica does not hold count as admitted,
+    /// so that requests are denied without waiting.
     pub(crate) fn recompute_peer_hits(&self, context: KnownState<'_>, row: RowRef) {
         let Some(state) = context.rows.get(row) else {
             return;
@@ -363,7 +373,7 @@ impl TokenTransfers {
     }
 }
 
-/// Returns a reply that grants nothing. `empty` tells the requester not to expect tokens later.
+/// Returns a reply that grants no tokens. If `empty` is true, the requester should not expect tokens later either.
 pub(crate) fn zero_grant(empty: bool) -> TokenReply {
     TokenReply { granted: 0, empty }
 }

@@ -21,9 +21,11 @@ const OWN_SHARE_WAIT: Duration = Duration::from_millis(10);
 /// The time for which a denied request counts as demand for tokens, whether it waits or its client retries.
 const DEMAND_TTL: Duration = Duration::from_millis(100);
 
-/// The time that all peers must be out of tokens before a request of several hits is denied: a few local round trips.
-/// Tokens in transit between two peers are reported by neither. A single token is soon spent by its recipient, so a request of
-/// one hit does not wait.
+/// How long all peers must be out of tokens before a request that costs several hits is denied. The value covers a few local
+/// round trips.
+///
+/// The delay is needed because no peer reports tokens that are in transit between two peers. A request that costs one hit is
+/// denied without this delay, because a single token in transit is soon spent by its recipient.
 const EXHAUSTION_CONFIRM_DELAY: Duration = Duration::from_millis(5);
 
 /// The most rows that are retried in one call, so that frames from peers are not delayed.
@@ -207,8 +209,8 @@ impl TokenTransfers {
         }
     }
 
-    /// Returns the live peers with an estimate of their remaining tokens: the expected share (`batch` if that is unknown), plus
-    /// received grants, less known consumption.
+    /// Returns the live peers, each with an estimate of its remaining tokens. The estimate is the peer's expected share, plus
+    /// its received grants, minus its known consumption. `batch` is used if the share is unknown.
     fn donor_candidates(
         &self,
         context: KnownState<'_>,
@@ -236,8 +238,8 @@ impl TokenTransfers {
         context.origins.live().map(candidate).collect()
     }
 
-    /// Denies the waiting requests of a row that lacks tokens if no peer has any. Otherwise schedules a retry for when the next
-    /// token request times out. The exhausted state also expires.
+    /// Denies the requests that wait for tokens of a row, if no peer has tokens left. This exhausted state expires after a
+    /// delay. If a peer may still have tokens, schedules a retry for the time when the next token request times out.
     fn deny_or_retry(
         &mut self,
         context: KnownState<'_>,

@@ -24,8 +24,8 @@ pub(crate) struct TokenDemand {
     pub(super) batch_size: u64,
 }
 
-/// The transfer state of one row: this replica's own, and the grants that peers have reported. Replicas are identified by their
-/// hash, because the index of a forgotten replica is reused.
+/// The token transfer state of one row: this replica's requests and grants, and the grants that peers have reported. Replicas
+/// are identified by their hash, because the index of a forgotten replica is reused.
 #[derive(Debug, Default)]
 pub(super) struct RowTransfers {
     /// This replica's token requests, and the grants that it received and made.
@@ -44,7 +44,8 @@ pub(super) struct RowTransfers {
     hits_at_last_prefetch: u64,
     /// The peers that were last told that this replica has no tokens.
     peers_awaiting_tokens: SmallVec<[u64; 2]>,
-    /// The grants in the rows of peers. Each of these peers has a count in the row, so its index is not reused.
+    /// The grants that peers have reported, each with the index of its grantor. An index is safe here: each grantor has a count
+    /// in the row, which prevents its index from being reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
 }
 
@@ -58,7 +59,7 @@ impl RowTransfers {
             known.hits = known.hits.max(grant.hits);
             return rises;
         }
-        // No valid grantor has more recipients, so further ones are ignored.
+        // Ignore recipients beyond the maximum per row, because a valid grantor never exceeds it.
         let recipients = self.peer_grants.iter().filter(|(other, _)| *other == grantor);
         let recipients = recipients.count();
         let has_room = recipients < GRANTS_PER_ROW_MAX;
@@ -78,7 +79,7 @@ impl RowTransfers {
         self.exchange.handle_answer(grantor, reply, now)
     }
 
-    /// Records that `peer` may have gained tokens, so its last empty reply no longer counts.
+    /// Records that `peer` may have gained tokens, and discards its last "no tokens" reply.
     pub(super) fn record_peer_gain(&mut self, peer: u64) {
         self.exchange.handle_gain_of(peer);
     }
@@ -137,7 +138,7 @@ impl RowTransfers {
         self.exchange.granted_to(recipient)
     }
 
-    /// Returns the grants of `subject`, sorted by recipient.
+    /// Returns the grants that the replica `subject` has made, sorted by recipient.
     pub(super) fn grants_made_by(&self, subject: OriginIndex) -> Vec<Grant> {
         let mut grants: Vec<Grant> = if subject == LOCAL {
             let granted = self.exchange.granted();
@@ -163,7 +164,7 @@ impl RowTransfers {
         }
     }
 
-    /// Removes and returns the live peers whose last reply said that this replica has no tokens.
+    /// Removes and returns the live peers that were last told that this replica has no tokens.
     pub(super) fn take_peers_awaiting_tokens(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
         let requesters = self.peers_awaiting_tokens.drain(..);
         let (live, others) = requesters.partition(|requester| is_live(*requester));
@@ -186,8 +187,8 @@ impl RowTransfers {
             .fold(self.exchange.granted_to(recipient), u64::saturating_add)
     }
 
-    /// Grants the departed `recipient` the part of `consumed` that no known grant covers, and returns that amount. Returns 0 if
-    /// the row cannot list another recipient.
+    /// Records a grant to the departed `recipient` for tokens that it has already spent, and returns the amount. The amount is
+    /// `consumed` minus the known grants to the recipient. Returns 0 if the row cannot list another recipient.
     pub(super) fn grant_retroactively(&mut self, recipient: u64, consumed: u64) -> u64 {
         let uncovered = consumed.saturating_sub(self.granted_clusterwide_to(recipient));
         if uncovered == 0 || !self.may_grant_to(recipient) {
@@ -210,7 +211,8 @@ impl RowTransfers {
         self.demand_expires_at = until;
     }
 
-    /// Records whether all live peers are out of tokens at `now`. If so, returns when that will have lasted for `settle_time`.
+    /// Records `is_empty`, which is whether all live peers are out of tokens at `now`. If they are, returns the time at which
+    /// they will have been out of tokens for `settle_time`.
     pub(super) fn exhaustion_confirmed_at(
         &mut self,
         is_empty: bool,
@@ -255,8 +257,8 @@ impl RowTransfers {
         self.max_denied_cost.max(waiting)
     }
 
-    /// Returns whether this replica has admitted more hits since the last call. Grants to peers do not count, or two replicas
-    /// that run low would pass the last tokens back and forth.
+    /// Returns whether this replica has admitted more hits since the last call. Grants to peers are not counted as hits. If
+    /// they were, two replicas that are low on tokens would pass the last ones back and forth.
     pub(super) fn has_new_admissions(&mut self, own: u64) -> bool {
         let admitted = self.exchange.admitted(own);
         let rose = admitted > self.hits_at_last_prefetch;

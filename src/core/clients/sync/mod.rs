@@ -29,11 +29,13 @@ const UNACKED_BATCHES_MAX: usize = 16;
 const READS_PER_POLL_MAX: usize = 4 * UNACKED_BATCHES_MAX;
 /// The shortest retransmission timeout: above the round-trip time between regions.
 const RESEND_AFTER: Duration = Duration::from_millis(400);
-/// The longest retransmission timeout. It is below [`STALL_TIMEOUT`], so that one lost send window does not end a catch-up.
+/// The longest retransmission timeout. It is below [`STALL_TIMEOUT`], so that a joining node does not stop waiting for records
+/// when one round of batches is lost.
 const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
-/// How long fewer than [`UNACKED_BATCHES_MAX`] new names wait for more, to fill a datagram.
+/// How long to delay sending new names in order to fill a datagram. Applies while fewer than [`UNACKED_BATCHES_MAX`] names are
+/// pending.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
-/// A joining node stops waiting for records after this time without any.
+/// How long a joining node waits without receiving a record before it stops waiting for the initial sync.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between the sweeps of two shards.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -152,7 +154,7 @@ struct Cursor {
     initial_sync_end_version: u64,
     /// The unacknowledged batches, by the version that precedes each.
     in_flight: BTreeMap<u64, SentBatch>,
-    /// The retransmission timeout. It follows the round-trip time, so that duplicates do not overload a busy follower.
+    /// The retransmission timeout. It adapts to the round-trip time, so that duplicates do not overload a busy follower.
     resend_after: Duration,
     coalesces_until: Duration,
 }
@@ -161,7 +163,8 @@ struct SentBatch {
     /// The last version of the batch.
     last_version: u64,
     sent_at: Duration,
-    /// Whether the batch was retransmitted, so that its acknowledgment is no round-trip sample (Karn's algorithm).
+    /// Whether the batch was retransmitted. If so, its acknowledgment is not used to measure the round-trip time (Karn's
+    /// algorithm).
     is_resent: bool,
 }
 
@@ -170,7 +173,8 @@ struct SentBatch {
 enum SendPace {
     Urgent,
     Coalesced,
-    /// Only records up to the initial head: a joining node forwards the names that it receives only once it is ready.
+    /// Sends only the records that were in the log when the follower was added. A joining node uses this pace to delay
+    /// forwarding received names until it is ready.
     InitialRecordsOnly,
 }
 
@@ -222,7 +226,8 @@ impl ClientSync {
         }
     }
 
-    /// Handles a message from `address`, and ignores a malformed one. Returns it if it belongs to a survey.
+    /// Handles a message from `address`. Returns the message if it is a survey query or reply, which the caller must handle.
+    /// Ignores malformed messages.
     pub fn handle_message(&mut self, address: SocketAddr, bytes: &[u8], now: Now) -> Option<SurveyMessage> {
         let message = decode(bytes)?;
         if message.recipient_id != self.local_id {
@@ -264,7 +269,7 @@ impl ClientSync {
                 is_sender_ready: is_ready,
             } => {
                 self.is_synced_by_ready_peer |= is_ready;
-                // Only a joining node needs these, and it meets few peers.
+                // Only a joining node needs to track the synced sources, and it has few of them.
                 if !self.is_synced_by_ready_peer && self.synced_sources.len() < READS_PER_POLL_MAX {
                     self.synced_sources.insert(peer.id);
                 }
@@ -406,7 +411,8 @@ impl Cursor {
         let unacknowledged = self.in_flight.iter_mut();
         let overdue = unacknowledged.filter(|(_, batch)| batch.sent_at + self.resend_after <= now);
         for (after, batch) in overdue {
-            // Records can only leave a version interval. A record that grows gets a newer version, so it is sent in any case.
+            // Resend the whole version interval, without a size limit. The interval cannot have grown, because a changed
+            // record moves to a newer version and is sent with that version.
             let whole = ReadOptions {
                 bytes_max: usize::MAX,
                 ..options

@@ -37,7 +37,8 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
     for seed in 0..4 {
         let (table, mut random) = (RecordTable::new(2, 600), StdRng::seed_from_u64(seed));
         table.overridden_rules.configure([RULE_ID].into());
-        // The model: the end of each client's last ban, and the superseded records that a peer or a snapshot can repeat.
+        // The reference model stores the end of each client's last ban. It also stores superseded records, which a peer or a
+        // snapshot can deliver again.
         let mut ends = HashMap::new();
         let mut superseded: Vec<Override> = Vec::new();
         let mut hours_full = 0;
@@ -121,7 +122,7 @@ fn a_full_table_evicts_expired_bans_then_removals_then_bans_of_removed_rules() {
         build_ban(RULE_ID, 2, NOW.plus(HOUR), UnixMillis(0)),
         build_ban(RULE_ID, 3, NOW, UnixMillis(0)),
         build_ban(RULE_ID, 4, NOW, now),
-        // It is older than the one before, so it displaces nothing.
+        // This ban ended earlier than the previous one, so it evicts no record from the full table.
         build_ban(RULE_ID, 5, NOW, NOW.plus(HOUR)),
     ] {
         assert!(table.merge(record, LOCAL_SOURCE_ID, now));
@@ -175,7 +176,7 @@ fn the_bans_of_a_removed_rule_do_not_count_toward_the_maximum() {
     for name in ["old", "new", "newer"] {
         limiter.set_rules(vec![parse_rule(name, "3/day")], NOW);
         assert!(!limiter.clients().has_overrides(NOW) && !limiter.table().has_operator_bans());
-        // The third set exceeds the table, and each eviction scans a shard.
+        // The overrides of the third rule overflow the table. Add only a few, because each eviction scans a shard.
         let count = if name == "newer" { 100 } else { OVERRIDES_MAX };
         assert!((0..count).all(|key| add(name, key).is_ok()), "{name}");
         assert_eq!(add(name, count).is_err(), count == OVERRIDES_MAX);

@@ -1,8 +1,8 @@
 //! A request's position in the lease queues of its client's windows, held while it waits for a pool.
 //!
-//! Windows are counted last, because counts cannot be taken back. Without this step, all requests of a client that its own
-//! window is about to deny would first take slots or tokens from the other clients. Likewise, its costly requests would empty
-//! its own larger bucket, which would then deny the cheap ones that fit the window.
+//! Windows are counted last, because counts cannot be taken back. Waiting for the leases first prevents two problems. Requests
+//! that their own window is about to deny would take slots or tokens from other clients. And a client's expensive requests
+//! would empty its own bucket, which would then deny cheap requests that fit the window.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -23,7 +23,8 @@ pub(super) struct LeaseQueueTicket {
 }
 
 impl LeaseQueueTicket {
-    /// Waits until the leases cover the request, or a window denies it. While this is pending, the caller wakes replication.
+    /// Waits until the leases cover the request, or a window denies it. If this returns `Pending`, the caller must wake
+    /// replication.
     pub(super) fn poll(&mut self, request: RequestContext<'_>) -> Poll<Option<Decision>> {
         let RequestContext { limiter, table, .. } = request;
         let counters = limiter.counters();
@@ -56,7 +57,7 @@ impl LeaseQueueTicket {
             if decision.outcome != Outcome::Admitted {
                 return Poll::Ready(Some(decision));
             }
-            // A lease that arrived before the request was queued is noticed by the next report.
+            // If a lease arrived before the request was queued, the next demand report detects it.
             handle.announce_demand();
             match std::task::ready!(Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker))) {
                 WakeReason::Retry => {}
@@ -69,10 +70,10 @@ impl LeaseQueueTicket {
 }
 
 impl RequestContext<'_> {
-    /// Returns whether the request must get its leases before it uses `pool`. Otherwise it could cause denials by holding slots
-    /// or tokens that it returns when a window denies it.
+    /// Returns whether the request must get its leases before it uses `pool`. This prevents a request that a window later
+    /// denies from briefly holding slots or tokens that other requests need.
     pub(super) fn needs_leases_before_pool(self, charge: &Charge, pool: PoolEntry) -> bool {
-        // The sizes give all nodes the same order, unlike the remaining hits.
+        // Compare the configured sizes rather than the remaining hits, so that all nodes choose the same order.
         let is_window_smaller = || {
             let windows = self.peek_windows().windows;
             windows.iter().any(|state| state.limit < pool.shape.capacity)

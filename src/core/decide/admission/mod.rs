@@ -33,7 +33,7 @@ use windows::WindowWait;
 
 pub use self::state::{AdmissionEnd, WaitLimits};
 
-/// After a stall, waiting requests check this often whether the node has caught up.
+/// The interval at which waiting requests check whether this node has caught up with its peers after a stall.
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The state machine of a request that must wait, because its first decision listed rows in [`Decision::short`].
@@ -43,7 +43,7 @@ pub struct Admission {
     /// The pools that the request needs and holds; `None` if windows alone decide it.
     pool_plan: Option<Box<PoolPlan>>,
     state: AdmissionState,
-    /// The wait after a stall of the node, which suspends any stage.
+    /// Set while the request waits for this node to catch up after a stall. This wait suspends the current stage.
     catch_up_wait: Option<NodeCatchUpWait>,
     /// The rule table at the first poll.
     initial_rule_table: Option<Arc<RuleTable>>,
@@ -58,7 +58,7 @@ struct NodeCatchUpWait {
 }
 
 impl Admission {
-    /// Continues `decision`, the result of [`Limiter::check_with`].
+    /// Creates an admission that continues `decision`, the unfinished result of [`Limiter::check_with`].
     #[must_use]
     pub fn new(decision: Decision, limits: WaitLimits) -> Self {
         let (stage, plan) = if decision.is_undecided() {
@@ -109,7 +109,8 @@ impl Admission {
         }
     }
 
-    /// Returns whether the request must wait because the node has stalled, so that its leases may be void.
+    /// Returns whether the request must wait for this node to catch up after a stall. After a stall, the node's leases may no
+    /// longer be valid.
     fn awaits_node_catch_up(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) -> bool {
         let stall = self.catch_up_wait.take();
         if limiter.is_in_touch(now.wall) || !limiter.relies_on_peers(charges, now.wall) {
@@ -153,7 +154,7 @@ impl Admission {
         self.state.wait_history.waited_for_lease
     }
 
-    /// Returns whether the request was decided without the lease that it needed, so that the limit may be exceeded.
+    /// Returns whether the request was decided without the lease that it needed. In that case, the limit may be exceeded.
     #[must_use]
     pub fn is_unleased(&self) -> bool {
         self.state.lease_enforcement != LeaseEnforcement::Enforced

@@ -14,7 +14,7 @@ use crate::lease::pool::{Permit, PoolRequest, QueueLimit};
 /// The stages of an admission, in order. Times are monotonic.
 #[derive(Debug)]
 pub(super) enum AdmissionStage {
-    /// Checks the bans, and plans the pools.
+    /// Checks the bans, and determines which pools (buckets and concurrency limits) the request needs.
     Start,
     /// Waits behind other requests for a window of a rule with a queue.
     Queued(Box<QueueWait>),
@@ -67,7 +67,8 @@ pub(super) struct PoolWait {
     pub(super) retry_at: Duration,
 }
 
-/// The pools that a request needs and the resources that it holds, from one stage to the next. Dropping it returns them.
+/// The pools that a request needs, and the slots and tokens that it holds across stages. Dropping the plan releases the held
+/// resources.
 #[derive(Debug, Default)]
 pub(super) struct PoolPlan {
     /// The time of [`AdmissionStage::Start`].
@@ -81,7 +82,8 @@ pub(super) struct PoolPlan {
     pub(super) queue_head_claim: Option<(usize, PoolRequest)>,
     /// The failed attempts at the head of the queue.
     pub(super) failed_attempt_count: u32,
-    /// The position in the lease queues, held from before the first pool that requires it until the windows are decided.
+    /// The request's position in the lease queues. It is taken before the first pool that requires leases, and held until the
+    /// windows are decided.
     pub(super) lease_ticket: Option<LeaseQueueTicket>,
 }
 

@@ -12,8 +12,8 @@ use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::peer_timeout;
 use crate::table::RowRef;
 
-/// The lease wait, as a multiple of the peer timeout. It allows for this node and then the next arbiter to time out on a failed
-/// arbiter, plus the round trips.
+/// The maximum wait for a lease, as a multiple of the peer timeout. If an arbiter fails, this node and then the next arbiter
+/// each need one timeout to detect the failure. The rest of the wait covers the round trips.
 const PEER_TIMEOUTS_PER_LEASE_WAIT: u32 = 3;
 
 /// The longest waits of a request. Zero disables a wait.
@@ -25,8 +25,8 @@ pub struct WaitLimits {
 }
 
 impl WaitLimits {
-    /// The default of `sync.confirmation_wait`, and the cap of a wait for tokens that follows the round-trip time. Enough
-    /// for 2.5 round trips between any two regions.
+    /// The default of `sync.confirmation_wait`, and the upper bound when the wait for tokens is derived from the round-trip
+    /// time. It allows 2.5 round trips between any two regions.
     pub const CAP: Duration = weir_rules::PEER_WAIT_MAX;
 
     const NONE: Self = Self {
@@ -35,8 +35,8 @@ impl WaitLimits {
         allows_rule_queues: false,
     };
 
-    /// Creates limits with a wait of up to `tokens` in bounded mode. The wait for a lease follows the round-trip time, up to
-    /// `lease`.
+    /// Creates the wait limits. `tokens` is the longest wait for tokens in bounded mode. The wait for a lease is derived from
+    /// the round-trip time, and is at most `lease`.
     #[must_use]
     pub fn new(tokens: Duration, lease: Duration) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl WaitLimits {
         }
     }
 
-    /// Returns a wait for tokens that follows the round-trip time: `base` on a local network.
+    /// Returns how long to wait for tokens, given the `round_trip` time to peers. On a local network, the result is `base`.
     #[must_use]
     pub fn for_tokens(base: Duration, round_trip: Duration) -> Duration {
         weir_rules::token_wait_timeout(base, round_trip)
@@ -70,8 +70,8 @@ pub enum AdmissionEnd {
     Served,
     /// Denied because the limit is reached.
     Exhausted,
-    /// The wait timed out. A request that lacked tokens was denied; one that lacked a lease was decided by the replicated
-    /// counts.
+    /// The wait timed out. A request that waited for tokens was denied. A request that waited for a lease was decided from the
+    /// replicated counts.
     TimedOut,
     /// Denied because too many requests wait for tokens.
     QueueFull,
@@ -143,8 +143,8 @@ impl AdmissionState {
             .min(self.wait_limits().lease)
     }
 
-    /// Returns whether the lease wait is long enough for a healthy arbiter to reply. A shorter, configured wait often times
-    /// out.
+    /// Returns whether the lease wait is long enough for a healthy arbiter to reply. If the configured wait is shorter than
+    /// that, timeouts are common.
     pub(super) fn is_lease_wait_sufficient(&self, limiter: &Limiter) -> bool {
         self.wait_limits().lease >= peer_timeout(limiter.counters().round_trip())
     }
@@ -177,7 +177,8 @@ pub(super) struct RequestContext<'a> {
 }
 
 impl RequestContext<'_> {
-    /// Returns the denial by the exhausted `row`, if the request still counts in it.
+    /// Returns a decision that denies the request because `row` is exhausted. Returns `None` if the request no longer counts in
+    /// that row.
     pub(super) fn denial_by_row(self, row: RowRef) -> Option<Decision> {
         self.limiter
             .denial_by_row(self.table, self.charges, row, self.now.wall)

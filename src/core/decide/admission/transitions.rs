@@ -17,12 +17,12 @@ use crate::decide::rules::non_window::{NonWindowLimits, PoolEntry};
 use crate::lease::pool::{PoolRequest, QueueLimit, RequestState, WaitPolicy};
 use crate::lease::window::participants::LeaseScope;
 
-/// A queued request retries at least this often while a window's room depends on other requests or nodes.
+/// The longest retry interval of a queued request while the free capacity of its window depends on other requests or nodes.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest sleep of a queued request, so that it notices a reset or a raised limit.
 const QUEUE_SLEEP_MAX: Duration = Duration::from_millis(250);
-/// Queued requests retry at a random time within this many round trips. Otherwise the requests on the arbiter's node would
-/// always win.
+/// Queued requests retry after a random delay of up to this many round trips. Without the delay, requests on the arbiter's node
+/// would always get the free capacity first.
 const RETRY_JITTER_ROUND_TRIPS: u32 = 4;
 
 /// The next stage, and whether the current poll continues with it.
@@ -87,9 +87,12 @@ impl StageRunner<'_> {
                 busy = busy.or(Some(charge));
             }
         }
-        // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
-        // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
-        // tokens while they wait and start at once. All requests take slots in the same order.
+        // Sort the pools into the order in which they are claimed:
+        // - Shared and large pools come last, so that a request that its own limit denies takes nothing from other clients.
+        // - Pools with a queue come first, so that a waiting request holds few resources.
+        // - Among pools with a queue, slots precede tokens. Otherwise waiting requests would collect tokens and then all start
+        //   at once.
+        // - All requests take slots in the same order.
         self.plan.pools.sort_by_key(|PlannedPool { pool, queue, .. }| {
             let is_paced = queue.is_some() && pool.shape.is_bucket();
             let size_order = (pool.shape.capacity, pool.stable_id);
@@ -107,7 +110,8 @@ impl StageRunner<'_> {
         self.with_remaining_wait(self.request.table.non_window_limits(index)?.queue)
     }
 
-    /// Like [`StageRunner::rule_queue_limit`], but prefers the longer queue for requests that wait for the responses to other requests.
+    /// Like [`StageRunner::rule_queue_limit`], but prefers the rule's refund queue. In that longer queue, a request waits for
+    /// the responses to other requests to refund their hits.
     fn longest_rule_queue_limit(&self, index: usize) -> Option<QueueLimit> {
         let extra = self.request.table.non_window_limits(index)?;
         self.with_remaining_wait(extra.refund_wait_queue)
@@ -352,7 +356,8 @@ impl StageRunner<'_> {
         self.queue_or_finish(AdmissionEnd::Exhausted)
     }
 
-    /// Queues a request that a window has denied, if that window has room again before the wait ends. Otherwise finishes.
+    /// Queues a request that a window has denied, if that window will have room before the wait times out. Otherwise, ends the
+    /// admission with the denial.
     fn queue_or_finish(&mut self, end: AdmissionEnd) -> NextStage {
         let Some((charge, wait)) = self.next_retry_charge_and_delay() else {
             return self.finish(end);
@@ -370,7 +375,7 @@ impl StageRunner<'_> {
         Continue(AdmissionStage::AwaitWindowCapacity { until })
     }
 
-    /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
+    /// For a denied request, returns the charge that determines which queue to join, and the delay until the next attempt.
     fn next_retry_charge_and_delay(&self) -> Option<(Charge, Duration)> {
         let RequestContext { limiter, now, .. } = self.request;
         let RequestContext { table, charges, .. } = self.request;
@@ -395,7 +400,7 @@ impl StageRunner<'_> {
         self.finish(AdmissionEnd::Exhausted)
     }
 
-    /// Completes the latest decision. `end` applies if it is a denial.
+    /// Ends the admission with the latest decision. If that decision is a denial, `end` is recorded as the result.
     fn finish(&mut self, end: AdmissionEnd) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
         let RequestContext { table, charges, .. } = self.request;

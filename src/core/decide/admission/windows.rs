@@ -10,8 +10,8 @@ use crate::decide::limiter::Limiter;
 use crate::decide::waiting::{WaitHandle, WakeReason};
 use crate::lease::window::participants::LeaseScope;
 
-/// The most queue changes before a request is decided without a lease. It changes queues with each new window, and in a full
-/// table its rows can evict each other forever.
+/// The maximum number of times that a request can move to another queue before it is decided without a lease. A request moves
+/// when a new window starts or its row is evicted. In a full table, the request's rows could evict each other forever.
 const REQUEUES_MAX: u32 = 8;
 
 /// The resource that a request lacks.
@@ -34,14 +34,14 @@ pub(super) struct WindowWait {
     queue_entry: Option<(AwaitedResource, WaitHandle<'static>)>,
     lease_deadline: Option<Duration>,
     token_deadline: Option<Duration>,
-    /// Set once no more tokens will arrive: the next decision that lacks tokens is final, with this result.
+    /// The result to report if the next decision still lacks tokens. Set once no more tokens will arrive.
     outcome_if_tokens_lacking: Option<AdmissionEnd>,
     requeue_count: u32,
 }
 
 impl WindowWait {
-    /// Decides the windows, and returns the wait that follows. A request with a `reserved` position in the lease queues
-    /// precedes later ones.
+    /// Decides the request against its windows, and returns the wait state if it must wait. A request with a `reserved`
+    /// position in the lease queues stays ahead of later requests.
     pub(super) fn start(
         state: &mut AdmissionState,
         request: RequestContext<'_>,
@@ -83,7 +83,7 @@ impl WindowWait {
                     WaitStep::Decide
                 }
                 (AwaitedResource::Tokens, _) => {
-                    // Waiting is disabled. The tokens serve the client's next request.
+                    // Waiting is disabled. Request tokens anyway, for the client's next request.
                     request_tokens(state, limiter);
                     WaitStep::End(AdmissionEnd::TimedOut)
                 }
@@ -119,8 +119,8 @@ impl WindowWait {
         }
     }
 
-    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes time out, so each denies its waiting requests, except
-    /// for a key's first request on that node.
+    /// Handles a timeout of the wait for a lease. An overloaded arbiter makes all nodes time out at once, so each node denies
+    /// the waiting requests that exceed its lease. Only the first request for a key on this node is exempt.
     fn abandon_lease_wait(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
         let RequestContext { limiter, now, .. } = request;
         if let Some(later) = state.extend_or_expire_lease_wait(request) {
@@ -185,7 +185,7 @@ impl WindowWait {
                     self.outcome_if_tokens_lacking = Some(AdmissionEnd::Exhausted);
                     return WaitStep::Decide;
                 };
-                // Another decision could take the lease of a request that came earlier.
+                // Deny without deciding again, because a new decision could take the lease from an earlier request.
                 request.denial_by_row(row).map_or(WaitStep::Decide, |denial| {
                     state.replace_decision(denial);
                     WaitStep::End(AdmissionEnd::Exhausted)
@@ -233,7 +233,7 @@ impl WindowWait {
     }
 }
 
-/// Asks replication for tokens. Returns false if it has too many pending rows.
+/// Asks replication for tokens. Returns false if too many rows already have pending token requests.
 fn request_tokens(state: &mut AdmissionState, limiter: &Limiter) -> bool {
     state.wakes_replication = true;
     limiter.want(&state.decision.short)

@@ -129,7 +129,7 @@ impl WindowHeaderNames {
     }
 }
 
-/// Adds the rate limit headers for `decision` to `headers`, as far as `settings` allow.
+/// Adds the rate limit headers for `decision` to `headers`. `settings` determine which headers are added.
 pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings, headers: &mut HeaderMap) {
     write_headers(decision, names, settings, headers);
 }
@@ -217,7 +217,7 @@ fn write_kong_headers(
     let Some(tightest) = reported.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
         return;
     };
-    // Only windows have headers of their own.
+    // Only windows get per-period headers. Buckets, concurrency limits and bans do not.
     let is_reported = |window: &WindowState| window.is_window() && is_reported(window);
     let reported = decision.windows.iter().enumerate();
     for (at, window) in reported.filter(|(_, window)| is_reported(window)) {

@@ -59,7 +59,7 @@ impl Limiter {
         decision: &mut Decision,
         now: UnixMillis,
     ) {
-        // The other reasons are not the client's fault.
+        // Count only the denials that the client caused.
         let is_abuse = |state: &&WindowState| match decision.reason {
             DenialReason::InFlight => state.is_concurrency(),
             reason => reason == DenialReason::Limit,
@@ -214,7 +214,8 @@ impl Limiter {
         registers.lift_bans(now);
         let denial_period = ban.denial_counting_window.period.window_at(now);
         let denials = ban.denial_counting_window.id.resets_of(key, denial_period);
-        // With too many resets the ban is still lifted, and the next denial in this window renews it.
+        // If the maximum number of resets is reached, the ban is lifted but its denials are not cleared. The next denial in
+        // this window then bans the key again.
         let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()
     }

@@ -22,8 +22,9 @@ use crate::lease::window::size;
 use crate::table::Backoff;
 use crate::table::storage::slot::{CountMode, RowCounts};
 
-/// The most retries of a decision that yields to earlier reservations. Those take a microsecond unless their thread is
-/// preempted. After this many, the request is denied, which can under-admit but never over-admit.
+/// The maximum number of retries when a decision conflicts with hits that other threads have reserved. A reservation lasts
+/// about a microsecond, unless its thread is preempted. After the last retry the request is denied, which can under-admit but
+/// never over-admit.
 const CONTENTION_RETRIES_MAX: u32 = 1_000;
 
 impl Limiter {
@@ -51,9 +52,11 @@ impl Limiter {
         decision
     }
 
-    /// [`Limiter::check`] with burst protection, for a request that can wait: pass [`Counters::lead`](crate::counters::Counters::lead). If the decision lists
-    /// rows in [`Decision::short`], it is not final, and an [`Admission`](crate::decide::Admission) continues it. That is
-    /// always so for rules with more than windows.
+    /// Like [`Limiter::check`], but with burst protection (leases), for a request that can wait. Pass
+    /// [`Counters::lead`](crate::counters::Counters::lead) as `scope`.
+    ///
+    /// If the decision lists rows in [`Decision::short`], it is not final, and an [`Admission`](crate::decide::Admission)
+    /// continues it. This is always the case for rules that have limits other than windows.
     #[must_use]
     pub fn check_with(&self, charges: &[Charge], scope: LeaseScope, now: UnixMillis) -> Decision {
         let mut decision = Decision::default();
@@ -266,7 +269,8 @@ impl Limiter {
         counts: RowCounts,
     ) -> SyncAction {
         if quota.mode == SyncMode::Local {
-            // The mode may have changed meanwhile, or may be the fallback for bounded mode.
+            // A row in local mode may still need replication: the mode may have changed during the decision, or local mode may
+            // be the fallback for bounded mode.
             if self.counters.audits_local_mode()
                 || check.entry.schedule.report_period.is_some()
                 || self.rule_table_generation.load(SeqCst) != table.generation

@@ -63,10 +63,12 @@ impl Limiter {
         self.table.load().mode
     }
 
-    /// Changes the cluster-wide mode. The change is immediate unless the old or the new mode is bounded. In that case, windows
-    /// that start at or before `from` keep their mode, and later ones get the new mode even if they have begun: they keep their
-    /// admitted hits, and a bounded one gets tokens only from shares and grants. The caller then wakes replication, which finds
-    /// every row in [`crate::counters::Counters::take_changed`].
+    /// Changes the cluster-wide mode. The change is immediate unless the old or the new mode is bounded.
+    ///
+    /// In that case, windows that start at or before `from` keep their mode. Later windows get the new mode even if they have
+    /// already begun, and keep their admitted hits. A window that becomes bounded gets tokens only from shares and grants.
+    ///
+    /// The caller must then wake replication. Every row is reported as changed by [`crate::counters::Counters::take_changed`].
     pub fn set_mode(&self, mode: SyncMode, from: UnixMillis) {
         self.update_rule_table(|_, table| table.with_mode(mode, from));
     }
@@ -94,7 +96,7 @@ impl Limiter {
     }
 
     fn set_failure_modes(&self, next: impl Fn(FailureModes) -> FailureModes) {
-        // Reloads usually repeat the same value, and a change scans all rows.
+        // Skip an unchanged value. Reloads usually set the same value, and applying it scans all rows.
         let known = self.table.load().on_failure;
         if next(known) != known {
             self.update_rule_table(|_, table| table.with_failure_modes(next(table.on_failure)));
@@ -130,8 +132,8 @@ impl Limiter {
         );
         self.rule_table_generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
-        // A decision under the previous table may count a row as local after this scan has passed it. It reads the generation
-        // after counting, and then marks the row for replication itself.
+        // A decision that uses the previous table may count in a row in local mode after this scan has passed the row. That
+        // decision reads the table generation after counting, sees the change, and marks the row for replication itself.
         self.counters.mark_all_changed();
         pools.set_limits(|id| shapes.get(&id).copied(), &self.counters, now);
         if invalidates_leases {

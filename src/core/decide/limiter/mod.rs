@@ -163,14 +163,15 @@ impl Limiter {
         &self.key_names
     }
 
-    /// Returns the denial counts by key. The code that rejects a request records it, because a decision may be retried or
-    /// belong to a shadow rule.
+    /// Returns the denial counts by key. Denials are recorded by the code that sends the rejection, not by the decision,
+    /// because a decision may be retried or belong to a shadow rule.
     #[must_use]
     pub fn denied_keys(&self) -> &DeniedKeys {
         &self.denied_keys
     }
 
-    /// Returns the name of the rule with the most counters in its current windows, if they take a tenth of the table.
+    /// Returns the name of the rule with the most counters in its current windows, if those counters fill at least a tenth of
+    /// the table.
     #[doc(hidden)]
     #[must_use]
     pub fn largest_rule(&self, now: UnixMillis) -> Option<String> {

@@ -21,8 +21,8 @@ use crate::table::storage::slot::RowCounts;
 pub enum Adjustment {
     /// Counts hits, also beyond the limit. Zero only reads the usage.
     Count(u64),
-    /// Refunds hits, up to the usage that this node knows of. Does nothing in bounded mode, or unless the rule counts by
-    /// descriptor or by response.
+    /// Refunds hits, up to the usage known to this node. Applies only to rules that count by descriptor or by response, and
+    /// never in bounded mode.
     Refund(u64),
 }
 
@@ -140,8 +140,8 @@ impl Limiter {
         }
     }
 
-    /// Returns how urgently `row` must be replicated. It holds the count or the refunds of a key that has `used` hits of its
-    /// `limit`.
+    /// Returns how urgently `row` must be replicated. The row stores either the count or the refunds of a key. `used` and
+    /// `limit` are that key's usage and limit.
     fn sync_action_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> SyncAction {
         let counts = self.counters.counts_of(row);
         let unsent = counts.own.saturating_sub(counts.published_hits);
@@ -207,7 +207,7 @@ impl Limiter {
         reservation
     }
 
-    /// Makes the hits that `decision` holds final, for a caller that sees no response.
+    /// Makes the hits that `decision` holds provisionally final. Used by callers that never see the response.
     #[doc(hidden)]
     pub fn commit_held_hits(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
         let table = self.table.load();

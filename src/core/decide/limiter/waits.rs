@@ -23,8 +23,8 @@ impl Limiter {
         !shortfall.is_empty() && !shortfall.iter().any(is_bounded)
     }
 
-    /// Returns whether earlier waiting requests would leave too little of the row's limit for `shortfall`. Always false if it
-    /// has several rows.
+    /// Returns whether the requests that already wait for the row in `shortfall` would leave too few hits for this request.
+    /// Always returns false if `shortfall` has several rows.
     #[must_use]
     pub fn is_spoken_for(&self, shortfall: &[TokenShortfall], now: UnixMillis) -> bool {
         let [shortfall] = shortfall else { return false };
@@ -47,8 +47,9 @@ impl Limiter {
         times.max()
     }
 
-    /// Returns the rule table for a request that has waited since `first` was active. After two changes of the rules, an index
-    /// in its `charges` can belong to another rule.
+    /// Returns the rule table for a waiting request that began under the table `first`. This is the current table, unless a
+    /// rule index in `charges` now refers to a different rule, which can happen after two rule changes. In that case, returns
+    /// `first`.
     pub(crate) fn rule_table_for_waiter(
         &self,
         first: Option<&Arc<RuleTable>>,
@@ -60,7 +61,8 @@ impl Limiter {
         Arc::clone(retained.unwrap_or(&table))
     }
 
-    /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
+    /// Returns a decision that denies `charges` because `row` is exhausted. Returns `None` if the charges no longer count in
+    /// that row, for example because a new window has started.
     pub(crate) fn denial_by_row(
         &self,
         table: &RuleTable,
@@ -73,7 +75,8 @@ impl Limiter {
         Some(self.denial_at(&checks, index, now))
     }
 
-    /// Like [`Limiter::denial_by_row`], for a request that cannot wait for the row of a new window.
+    /// Like [`Limiter::denial_by_row`], but also denies the request if a new window has replaced `row`. Used when the request
+    /// cannot wait any longer.
     pub(crate) fn final_denial_by_row(
         &self,
         table: &RuleTable,
@@ -109,8 +112,8 @@ impl Limiter {
         decision
     }
 
-    /// Asks replication for tokens or leases for the rows of [`Decision::short`]. Returns false if it has too many pending
-    /// rows to accept them. The caller then wakes replication, and decides again when it is woken.
+    /// Asks replication for tokens or leases for the rows of [`Decision::short`]. Returns false if too many rows are already
+    /// pending. The caller must then wake replication, and decide again when the request is woken.
     pub fn want(&self, shortfall: &[TokenShortfall]) -> bool {
         shortfall
             .iter()

@@ -17,8 +17,8 @@ impl Rules {
         Self(rules.into_iter().map(Some).collect())
     }
 
-    /// Returns the set that results when `rules` replace these. A rule with the same name and key keeps its index. The others
-    /// take vacant or new indices, so the length is at most that of two sets of rules.
+    /// Returns a new set in which `rules` replace the current rules. A rule with the same name and key keeps its index. Other
+    /// rules take vacant or new indices, so the length never exceeds that of two rule sets combined.
     pub(crate) fn replaced_by(&self, rules: Vec<Rule>) -> Self {
         let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
         let mut added = Vec::new();

@@ -73,7 +73,7 @@ impl RuleInputs {
         let previous = self.rules();
         self.amendments = amendments;
         let rules = self.rules();
-        // Both added and removed windows.
+        // Include both the windows that are added and the windows that are removed.
         let amended = self.change_times(&previous).chain(self.change_times(&rules));
         let times = RuleChangeTimes {
             amendment_start_times: amended.collect(),
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(effective_limits(&limiter, later(60)), [3, 5, 7]);
         assert_eq!(effective_limits(&limiter, later(120)), [9, 5, 7]);
         assert_eq!(effective_limits(&limiter, later(3_600)), [9, 10, 7]);
-        // A reload that changes nothing of it leaves the plan as it is.
+        // A reload that does not change the rule keeps the scheduled limit change.
         limiter.set_rules(vec![limiter.configured_rule("a").unwrap()], NOW);
         assert_eq!(effective_limits(&limiter, later(60)), [3, 5]);
         assert_eq!(effective_limits(&limiter, later(120)), [9, 5]);

@@ -77,8 +77,8 @@ impl RuleTable {
         )
     }
 
-    /// Returns the next table, with another mode. If the old or the new mode is bounded, windows that start at or before `from`
-    /// keep their policies: see [`PolicySchedule::with_policy_from`].
+    /// Returns a new table that uses `mode`. If the old or the new mode is bounded, windows that start at or before `from` keep
+    /// their policies: see [`PolicySchedule::with_policy_from`].
     pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
         self.next_generation(
             self.rule_definitions(),
@@ -102,7 +102,7 @@ impl RuleTable {
         })
     }
 
-    /// Returns the next table, with another handling of requests that a mode cannot decide.
+    /// Returns a new table that uses `on_failure` for requests that the sync mode cannot decide.
     pub(crate) fn with_failure_modes(&self, on_failure: FailureModes) -> Self {
         self.next_generation(self.rule_definitions(), self.mode, on_failure, |old, _, _, _| {
             old.clone()
@@ -167,7 +167,8 @@ impl RuleTable {
             let id = shared_id.unwrap_or_else(|| rule.id(window.period));
             let slides = rule.options.algorithm == Algorithm::Sliding;
             let varies = client_limits.is_some() || shared.contains(&id);
-            // The previous schedule of a shared ID has the limit of the rule, not of the tier.
+            // A tier that shares its parent rule's counter ID does not reuse the previous schedule, because that schedule has
+            // the parent's limit.
             let mut schedule = match shared_id {
                 Some(_) => policy.into(),
                 None => schedule(id, policy, window.period),

@@ -20,8 +20,8 @@ use crate::table::schedule::{PolicySchedule, RowRole, WindowPolicy};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const CONCURRENCY_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The queue in which requests wait for earlier responses, under a rule that counts only some statuses. It fits the requests of
-/// several page loads, and times out before common client timeouts.
+/// The limits of the queue in which requests wait for earlier responses to refund their holds. Used by rules that count only
+/// some response statuses. The queue fits the requests of several page loads, and times out before common client timeouts.
 const REFUND_WAIT_QUEUE_LIMIT: QueueLimit = QueueLimit {
     wait_max: Duration::from_secs(10),
     requests_max: 1_024,
@@ -47,7 +47,7 @@ pub(crate) struct NonWindowLimits {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolEntry {
     pub(crate) id: RuleId,
-    /// An ID that is the same on nodes whose buckets use different units, unlike `id`.
+    /// An ID that is the same on all nodes. In contrast, `id` differs between nodes whose buckets use different units.
     pub(crate) stable_id: RuleId,
     pub(crate) shape: PoolShape,
     /// Whether many clients share the same key.
@@ -160,7 +160,7 @@ impl NonWindowLimits {
         })
     }
 
-    /// Returns the schedules of the companion rows, which determine whether those are replicated.
+    /// Returns the policy schedule of each companion row. The schedule determines whether the row is replicated.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, PolicySchedule)> {
         let pool_entries = self.pools.iter();
         let levels = pool_entries.map(|pool| (pool.id, CompanionKind::BucketLevel));
@@ -225,7 +225,7 @@ impl NonWindowLimits {
         })
     }
 
-    /// Returns the state that denies `charge`, if its key is banned.
+    /// If the key of `charge` is banned, returns the window state that describes the ban.
     pub(crate) fn active_ban(
         &self,
         counters: &Counters,

@@ -35,7 +35,8 @@ pub(crate) struct CompiledWindow {
     pub(crate) on_failure: FailureModes,
     /// The row group of the current window, cached to avoid calendar and registry lookups.
     pub(super) current_row_group: ArcSwapOption<RowGroup>,
-    /// The window and the salt of the current group, which are all that a decision needs if the row exists.
+    /// The cached interval and hash salt of the current row group. A decision for an existing row needs nothing else from the
+    /// group.
     pub(super) cached_window: CachedWindow,
     /// The row group of the previous window, cached for sliding windows.
     pub(super) previous_window: ArcSwapOption<RowGroup>,
@@ -115,7 +116,7 @@ impl CompiledWindow {
         {
             return counters.window_usage(group, key, mode);
         }
-        // The group may have been created only now, by hits that peers reported.
+        // Look the group up again, because hits reported by peers may have created it recently.
         let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
             return WindowUsage::default();
         };
@@ -133,8 +134,8 @@ impl CompiledWindow {
     }
 }
 
-/// A window and its salt, readable without a shared write: a sequence lock whose readers and writers give up rather than wait.
-/// `version` is odd during a write.
+/// A window and its hash salt behind a sequence lock, so that readers never write to shared memory. On contention, readers and
+/// writers give up instead of waiting. `version` is odd during a write.
 #[derive(Default)]
 pub(super) struct CachedWindow {
     version: AtomicU64,

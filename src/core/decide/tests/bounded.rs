@@ -16,7 +16,7 @@ use crate::bounded::Shares;
 use crate::decide::*;
 use crate::table::RowRef;
 
-/// A share for each limit.
+/// Maps each limit to this replica's share of tokens.
 struct SharesByLimit(HashMap<u64, u64>);
 
 impl Shares for SharesByLimit {
@@ -70,7 +70,7 @@ fn a_row_admits_what_it_is_allowed_and_names_what_it_lacks_until_the_limit_is_kn
     assert_eq!(short.reason, DenialReason::NoRights);
     let row = find_row(&limiter, &a, NOW);
     assert_eq!(short.short[0].row, row);
-    // Replication is told, gets a grant of two, and the request passes.
+    // The node asks replication for tokens and is granted two, so the request is admitted.
     assert!(limiter.want(&short.short));
     assert_eq!(counters.take_wanted(), Some(short.short[0]));
     assert_eq!(counters.take_wanted(), None);
@@ -79,7 +79,7 @@ fn a_row_admits_what_it_is_allowed_and_names_what_it_lacks_until_the_limit_is_kn
     let view = counters.view(row).unwrap();
     assert!(view.bounded && view.replicated);
     assert_eq!((view.own, view.allowance, view.rights()), (6, 6, 0));
-    // Peers spent two: a request of two may still find rights elsewhere, and one of three cannot.
+    // Peers have spent two hits. A request that costs two may still get tokens from a peer, but one that costs three cannot.
     counters.replace_peers(row, 2);
     let two = Charge {
         hits: Hits::try_new(2).unwrap(),
@@ -112,11 +112,11 @@ fn once_the_peers_are_known_to_have_spent_the_rest_a_denial_wants_nothing() {
     (0..3).for_each(|_| assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], NOW))));
     assert_eq!(shortfall_hits(&limiter.check(&[charge_for_rule(0)], NOW)), [1]);
     let row = find_row(&limiter, &a, NOW);
-    // No peer has any: replication fills the window.
+    // No peer has tokens left, so replication marks the window as full.
     limiter.counters().replace_peers(row, 9);
     let denied = limiter.check(&[charge_for_rule(0)], NOW);
     assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![]));
-    // A peer was granted some after all.
+    // A peer turns out to have tokens, so the window is no longer full.
     limiter.counters().replace_peers(row, 4);
     assert_eq!(shortfall_hits(&limiter.check(&[charge_for_rule(0)], NOW)), [1]);
 }
@@ -128,7 +128,7 @@ fn rights_that_were_given_away_and_not_spent_are_known_to_be_somewhere() {
     let row = find_row(&limiter, &a, NOW);
     assert!(is_admitted(&limiter.check(&[charge_for_rule(0)], NOW)));
     assert_eq!(limiter.counters().take_rights(row, 4), Some(4));
-    // The taker has spent one of the four: there are three to be had back.
+    // The peer that received the four tokens has spent one, so three can be requested back.
     limiter.counters().replace_peers_less(row, 1, 4);
     let denied = limiter.check(&[charge_for_rule(0)], NOW);
     assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![1]));
@@ -174,7 +174,7 @@ fn a_request_counts_in_all_windows_or_spends_rights_in_none() {
         );
         assert_eq!(rights(), [0, 3, 398]);
     }
-    // Two windows lack rights: both are named.
+    // Two windows lack tokens, and the decision lists both.
     let four = Charge {
         hits: Hits::try_new(4).unwrap(),
         ..charge_for_rule(0)
@@ -182,7 +182,7 @@ fn a_request_counts_in_all_windows_or_spends_rights_in_none() {
     let second = NOW.plus(std::time::Duration::from_secs(1));
     let of_two = Limiter::check(&limiter, &[four], second);
     assert_eq!((is_admitted(&of_two), shortfall_hits(&of_two)), (false, vec![4]));
-    // A window that is full makes rights of others useless.
+    // If one window is full, tokens for the other windows would not help, so none are requested.
     let full = Charge {
         hits: Hits::try_new(4).unwrap(),
         ..charge_for_rule(0)
@@ -213,7 +213,7 @@ fn near_the_end_of_its_rights_a_row_is_due_and_far_from_it_it_is_not() {
         .map(|_| limiter.check(&[charge_for_rule(0)], NOW).due)
         .collect();
     assert!(due[..15].iter().all(|due| *due == SyncAction::No), "{due:?}");
-    // No response waits for it: no peer counts on these hits.
+    // The response does not wait for replication, because no peer depends on these hits.
     assert!(due[20..].iter().all(|due| *due == SyncAction::Wake), "{due:?}");
 }
 
@@ -229,7 +229,7 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
             .counters()
             .set_shares(Box::new(SharesByLimit([(5, 5), (50, 50)].into())));
         limiter.set_overflow(overflow);
-        // Well mixed, as real keys are.
+        // Spread the key bits evenly, as in real key hashes.
         let client = |n: u128| Charge {
             key: KeyHash((n + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)),
             ..charge_for_rule(0)
@@ -258,7 +258,7 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
         }
         let stats = limiter.counters().stats();
         assert!(stats.overflowed >= 2 && stats.evicted == 0, "{stats:?}");
-        // Who has room is decided as ever, beside those who have none.
+        // In one request, a key that has a row is decided normally even if another key does not fit in the table.
         let mixed = limiter.check(&[client(0), client(64)], NOW);
         assert_eq!(
             (is_admitted(&mixed), remaining_per_window(&mixed)[0]),
@@ -290,7 +290,7 @@ fn a_switch_to_or_from_bounded_waits_for_the_next_window() {
     assert!(is_admitted(&limiter.check(&[charge_for_rule(1)], first)));
     limiter.set_mode(SyncMode::Bounded, first);
     assert_eq!(limiter.bounded_periods(first), [Period::Minute, Period::Hour]);
-    // The hour that began in gossip mode has no use for rights, nor has the minute in progress.
+    // The current hour and minute began in gossip mode, so they need no tokens.
     let admitted = |rule, at| {
         (0..9)
             .filter(|_| is_admitted(&limiter.check(&[charge_for_rule(rule)], at)))
@@ -306,7 +306,7 @@ fn a_switch_to_or_from_bounded_waits_for_the_next_window() {
     assert_eq!((admitted(1, third), modes(third)), (5, (false, 0)));
     assert_eq!(limiter.bounded_periods(second), [Period::Minute]);
     assert!(limiter.bounded_periods(third).is_empty());
-    // A limit changes between windows, too.
+    // A new limit also takes effect only at a window boundary.
     limiter.set_mode(SyncMode::Bounded, third);
     let fourth = third.plus(minute);
     limiter.set_rules(vec![a, parse_rule("b", &["50/minute"])], fourth);
@@ -342,9 +342,9 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
             (decisions[0].due, shortfall_hits(&decisions[8]).is_empty()),
             (due, !denies)
         );
-        // What was counted is told to the peers in any case.
+        // Any counted hits are marked for replication.
         assert_eq!(limiter.counters().take_changed().is_some(), !denies);
-        // Several windows: rights are spent where there are some, and nothing is kept of a denial.
+        // With several windows, tokens are spent in the windows that have them, and a denied request counts in none.
         let hour = hour_row(&limiter);
         limiter.counters().raise_allowance(hour, 3);
         let both: Vec<_> = (0..9)
@@ -353,7 +353,7 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
         let admitted = both.iter().filter(|decision| is_admitted(decision)).count() as u64;
         assert_eq!(admitted, if denies { 0 } else { 5 });
         assert_eq!(limiter.counters().view(hour).unwrap().own, admitted);
-        // Its share decided, rights are all that counts.
+        // Once the node has a share, only its tokens decide admission.
         limiter
             .counters()
             .set_shares(Box::new(SharesByLimit([(5, 1)].into())));
@@ -424,8 +424,8 @@ fn any_operation() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
-    /// Grants that are late, lost or repeated never let the cluster pass its limit, and no share is needed
-    /// to spend what others granted.
+    /// Checks that late, lost or repeated grants never let the cluster exceed its limit. Also checks that a node without a
+    /// share can spend tokens that peers granted.
     #[test]
     fn three_nodes_never_admit_more_than_the_limit(
         shares in (0u64..8, 0u64..8, 0u64..8),

@@ -201,7 +201,7 @@ fn a_change_is_due_near_the_limit_and_not_far_from_it_or_once_published() {
             due
         })
         .collect();
-    // With 1,000 - n left and two replicas, ⌊(1,000 - n) / 10⌋ unsent hits are due, and at least one.
+    // After n hits with two replicas, replication is due once max(1, ⌊(1,000 - n) / 10⌋) hits are unsent.
     let mut published = 0;
     let expected = (1..=1000u64).filter(|n| {
         let due = n - published >= ((1000 - n) / 10).max(1);
@@ -252,7 +252,7 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
         NOW,
     );
     assert_eq!(places(&limiter), [(1, "b".to_owned()), (2, "c".to_owned())]);
-    // Who was about to charge a is not limited by what came in its stead, and b is still b.
+    // A charge for the removed rule `a` is not limited by the new rule `c`. Rule `b` keeps its index and its count.
     for _ in 0..9 {
         let decision = limiter.check(&[charge_for_rule(0)], NOW);
         assert!(is_admitted(&decision) && decision.windows.is_empty());
@@ -261,7 +261,7 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
         remaining_per_window(&limiter.check(&[charge_for_rule(1)], NOW)),
         [1]
     );
-    // Places are used again, by the next change at the earliest.
+    // Vacant indices are reused, but not by the change that vacated them.
     for name in (0..100).map(|number| number.to_string()) {
         limiter.set_rules(
             vec![parse_rule(&name, &["1/minute"]), parse_rule("b", &["2/minute"])],
@@ -273,7 +273,7 @@ fn a_charge_that_was_worked_out_by_the_former_rules_counts_for_no_other_rule() {
             places(&limiter)
         );
     }
-    // Counted by something else, a rule of the same name is another.
+    // A rule with the same name but a different key is a different rule.
     let by_path = Rule {
         count_by: CountBy::Path,
         ..parse_rule("b", &["2/minute"])
@@ -406,7 +406,7 @@ fn the_generic_headers_of_equally_tight_windows_are_of_the_longer_and_other_leng
     );
     let decision = limiter.check(&[charge_for_rule(0), charge_for_rule(1)], NOW);
     let lines = headers_of(&limiter, &decision);
-    // Two rules of ten seconds: the tighter one shows.
+    // Two rules have a ten-second window. The headers report the tighter one.
     for line in [
         "x-ratelimit-limit-10: 3",
         "x-ratelimit-remaining-10: 2",
@@ -450,7 +450,7 @@ proptest! {
         }
     }
 
-    /// Decisions over any mix of windows against a count kept beside them.
+    /// Compares the decisions for any mix of windows with a simple reference count.
     #[test]
     fn every_decision_is_that_of_plain_counting(
         limits in proptest::collection::vec(1u64..12, 1..5),
@@ -478,7 +478,7 @@ proptest! {
             if fits {
                 at.iter().for_each(|at| *counted.entry(*at).or_insert(0) += hits);
             }
-            // A look says the same, and counts nothing.
+            // `peek` returns the same outcome as `check`, and counts nothing.
             let look = limiter.peek(&[charge], now);
             let decision = limiter.check(&[charge], now);
             prop_assert_eq!(look.outcome, decision.outcome);
@@ -492,7 +492,7 @@ proptest! {
 
 #[test]
 fn a_bucket_that_the_full_pool_table_refills_early_is_counted() {
-    // It refills too quickly for its level to be saved in a register.
+    // This bucket refills so quickly that its level is not saved in the counter table.
     let rule = Rule::new("r", ["1/second burst 1".parse().unwrap()]);
     let limiter = Limiter::new(vec![rule], SyncMode::Local, GossipSendThresholds::default(), 64);
     let admits = |key: u128| {
@@ -503,7 +503,7 @@ fn a_bucket_that_the_full_pool_table_refills_early_is_counted() {
         };
         limiter.check(&[charge], UnixMillis(1_000_000)).outcome == Outcome::Admitted
     };
-    // Keys of one shard, which holds 1,024.
+    // These keys all map to one shard, which holds 1,024 keys.
     assert!((0..1_024).all(|number| admits(number << 6)));
     assert_eq!(limiter.counters().bucket_levels_dropped(), 0);
     assert!(admits(1_024 << 6));

@@ -48,7 +48,7 @@ fn a_full_minute_is_given_back_bit_by_bit_in_the_next() {
     };
     assert_eq!(admit(30), 60);
     let denied = limiter.check(&[charge_for_rule(0)], time_after_minute_start(40));
-    // The window turns in 20 s, and a second later the first hit falls out.
+    // The window ends in 20 s. One second after that, the first hit stops counting.
     assert_eq!(
         (remaining_per_window(&denied), denied.windows[0].reset_seconds),
         (vec![0], 21)
@@ -111,7 +111,7 @@ fn a_client_that_was_reset_owes_nothing_to_the_window_before() {
     assert_eq!(admit(30), 10);
     limiter.reset(0, ALICE, time_after_minute_start(30)).unwrap();
     assert_eq!(admit(30), 10);
-    // Of the minute before, the ten count that came after the reset.
+    // Only the ten hits after the reset carry over from the previous minute.
     assert_eq!(admit(90), 5);
     limiter
         .counters()
@@ -149,7 +149,7 @@ fn a_request_in_flight_holds_hits_until_its_response() {
         DenialReason::InFlight,
         "nobody waits for a response"
     );
-    // One succeeds, one fails, and one hangs up, which counts.
+    // One request succeeds, one fails, and one client disconnects. The disconnected request counts against the limit.
     let settle = |(mut decision, reservation): (Decision, Reservation), cost: u64| {
         let _ = limiter.settle(reservation, &mut decision.windows, |_, _| cost);
         decision.windows[0].remaining
@@ -159,7 +159,7 @@ fn a_request_in_flight_holds_hits_until_its_response() {
     let (_, mut gone) = held.pop().unwrap();
     gone.let_in();
     drop(gone);
-    // Who goes away before being let in has cost nothing.
+    // A request that is dropped before it is forwarded costs nothing.
     drop(limiter.hold(&[charge_for_rule(0)], NOW));
     let (last, mut reservation) = limiter.hold(&[charge_for_rule(0)], NOW);
     assert!(is_admitted(&last));
@@ -180,7 +180,7 @@ fn refunded_holds_never_add_up_to_a_denial_and_holds_in_flight_always_count() {
             hits: Hits::try_new(Hits::MAX).unwrap(),
             ..charge_for_rule(0)
         }];
-        // Nine requests stay in flight while the holds pass the largest count 18 times.
+        // Nine requests stay in flight while the total of held hits exceeds the counter's maximum 18 times.
         let mut in_flight = std::collections::VecDeque::new();
         for request in 0..20_000 {
             in_flight.push_back(limiter.hold(&largest, NOW));
@@ -281,7 +281,7 @@ fn a_bucket_admits_its_rate_however_slow_and_costly_the_responses_are() {
                 let _ = limiter.settle(reservation, &mut [], |_, _| cost);
             }
         }
-        // The requests that run at once can exceed their holds.
+        // Concurrent requests can each cost more than they hold.
         let most = 12_020 + most_running * (cost - 1);
         assert!((11_000..=most).contains(&spent), "{lasts} s, {cost}: {spent}");
     }
@@ -472,7 +472,8 @@ fn a_rule_overrides_the_overflow_policy() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// However many are in flight at once, and whatever becomes of them: no more than the limit count in a window.
+    /// Checks that the counted requests in a window never exceed the limit, for any number of concurrent requests and any
+    /// outcomes.
     #[test]
     fn concurrent_requests_never_fail_more_often_than_the_limit(limit in 1u64..40, threads in 2usize..6, every in 1u64..4) {
         let limiter = build_limiter(vec![failure_counting_rule(&[&format!("{limit}/minute")])], SyncMode::Gossip);

@@ -24,7 +24,7 @@ pub(crate) struct LeaseDemand {
     pub(crate) first_uncovered_cost: u64,
     /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
-    /// Whether any request also waits for other rows, and spends nothing if one of those denies it.
+    /// Whether any of the requests also waits for other rows. Such a request spends no hits here if another row denies it.
     pub(crate) has_multi_row_waiters: bool,
 }
 
@@ -35,7 +35,7 @@ fn try_deduct_waiter_cost(unused: &mut u64, waiter: &Waiter) -> bool {
 }
 
 impl WaitQueues {
-    /// Returns whether the requests that wait only for `row` take at least `left` hits.
+    /// Returns whether the requests that wait for `row` and no other row need at least `left` hits in total.
     #[must_use]
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
         self.shard(row).get(&row).is_some_and(|queue| {
@@ -56,7 +56,8 @@ impl WaitQueues {
         self.enqueue(shortfall, queues, WaitKind::TentativeLease)
     }
 
-    /// Denies the requests that wait for `row`, except for the first and those that fit within `hits` together with it.
+    /// Keeps the first request that waits for `row`, and each later request while the total cost of the kept requests is at
+    /// most `hits`. Denies the other requests.
     pub(crate) fn deny_waiters_beyond_hits(&self, row: RowRef, hits: u64) {
         let mut ahead = 0;
         self.deny_unless(row, |waiter| {
@@ -66,7 +67,7 @@ impl WaitQueues {
         });
     }
 
-    /// Denies the requests that do not fit the `left` hits of `row` after the requests in front of them.
+    /// Assigns the `left` hits of `row` to its waiting requests in queue order, and denies the requests that do not fit.
     pub fn remain(&self, row: RowRef, mut left: u64) {
         self.deny_unless(row, |waiter| {
             let fits = waiter.hits <= left;
@@ -138,8 +139,8 @@ impl WaitHandle<'_> {
         }
     }
 
-    /// Returns whether the `unused` hits of a lease cover this request after those in front of it. This must agree with
-    /// [`WaitQueues::demand`], or the arbiter would wait for the request to spend hits that it does not take.
+    /// Returns whether the `unused` hits of a lease cover this request after the requests ahead of it are served. This must
+    /// agree with [`WaitQueues::demand`]. Otherwise the arbiter would wait for hits that the request never spends.
     pub(crate) fn is_covered_by_lease(&self, shortfall: &TokenShortfall, mut unused: u64) -> bool {
         for waiter in waiters(&self.queues.shard(shortfall.row), shortfall.row) {
             if unused < shortfall.hits {

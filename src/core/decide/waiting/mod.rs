@@ -26,13 +26,13 @@ use crate::table::{RowRef, RowWatcher};
 
 pub(crate) use self::leases::LeaseDemand;
 
-/// The most requests that wait for tokens of one row. A hot key cannot fill all queues, and later requests would hardly be
-/// served before they time out.
+/// The maximum number of requests that wait for tokens of one row. It keeps one hot key from filling all queues. Requests
+/// beyond this number would probably time out anyway.
 const ROW_WAITERS_MAX: usize = 256;
 /// The most requests that wait for tokens in total: about the number that a node has in flight, at roughly 200 bytes each.
 const TOKEN_WAITERS_MAX: usize = 4096;
-/// The most requests that wait for leases, per row and in total. A lease takes a few round trips, and a request that cannot
-/// queue may exceed a limit, so this fits a burst from all connections of a node.
+/// The maximum number of requests that wait for leases, both per row and in total. It is large enough for a burst from all
+/// connections of a node, because a lease takes a few round trips and a request that cannot queue may exceed a limit.
 const LEASE_WAITERS_MAX: usize = 1 << 16;
 /// The number of shards: enough that few threads contend for one, and that each has at most a cache line of rows.
 const SHARD_COUNT: usize = 64;
@@ -302,12 +302,12 @@ impl WaitQueues {
         shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes the first request for `row` that has a sequence number of at least `from` and satisfies `is_eligible`. If it is
-    /// already woken, it wakes the next one after its decision, so that later requests do not overtake it.
+    /// Wakes the first request for `row` that has a sequence number of at least `from` and satisfies `is_eligible`. If that
+    /// request is already awake, it wakes the next request itself after its decision, so that it is not overtaken.
     fn wake_next(&self, row: RowRef, from: u64, is_eligible: impl Fn(&Waiter) -> bool) {
         let mut wakers = Wakers::new();
         let shard = self.shard(row);
-        // Threads enter a queue almost in the order of arrival, so the search starts a little early.
+        // Concurrent threads can enqueue slightly out of sequence order, so start the search a little earlier.
         let earlier = shard.get(&row).map_or(0, |queue| {
             let earlier = queue.waiters.partition_point(|waiter| waiter.sequence < from);
             earlier.saturating_sub(ROW_WAITERS_MAX)
@@ -384,8 +384,8 @@ impl WaitHandle<'_> {
         self.rows.iter().any(leads)
     }
 
-    /// Moves the request to the queues of other rows, after a new decision found those short. It succeeds however full the
-    /// queues are. As after [`WaitQueues::enter`], the request must decide once more before it waits.
+    /// Moves the request to the queues of the rows in `shortfall`, which a new decision found to lack tokens or leases. This
+    /// succeeds even if the queues are full. As after [`WaitQueues::enter`], the request must decide once more before it waits.
     pub fn turn_to(&mut self, shortfall: &[TokenShortfall]) {
         self.leave_rows();
         self.sequence = self.queues.next_sequence.fetch_add(1, Relaxed);
@@ -437,8 +437,8 @@ impl WaitHandle<'_> {
                 }
             }
         }
-        // Any tokens that it was woken for and did not take go to the next request. If none are left, this costs one wasted
-        // decision for each served request.
+        // If this request was woken, wake the next one, which can use any tokens left over. If none are left, this costs one
+        // wasted decision for each served request.
         let reason = self.signal.lock().reason;
         if self.is_retrying || reason == Some(WakeReason::Retry) {
             for row in &rows {
@@ -447,8 +447,8 @@ impl WaitHandle<'_> {
         }
     }
 
-    /// Resumes the wait after a decision found too few tokens. Wakes a later request that they may suffice for: one that needs
-    /// fewer, or does not need the row that this request still lacks.
+    /// Resumes the wait after a decision found too few tokens. Also wakes a later request that the available tokens may
+    /// satisfy: one that needs fewer tokens, or does not need the row that blocks this request.
     fn resume_waiting(&mut self) {
         self.is_retrying = false;
         let waits_for_several = self.rows.len() > 1;

@@ -60,7 +60,7 @@ fn a_gain_wakes_the_requests_it_can_serve_in_order() {
     assert_eq!(were_woken(&flags), [false; 4]);
     queues.rights_came(row_ref(1), 4);
     assert_eq!(were_woken(&flags), [true, true, false, false]);
-    // Those who were told already are not told twice.
+    // Requests that are already awake are skipped, so the next one is woken.
     queues.rights_came(row_ref(1), 0);
     assert_eq!(were_woken(&flags), [true, true, true, false]);
 }
@@ -89,7 +89,7 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     assert_eq!(were_woken(&flags)[..4], [false, true, false, false]);
     drop(waiting);
     assert!(!queues.is_spoken_for(row_ref(1), 1));
-    // What else a request lacks may stop it: then what it leaves is for the next.
+    // A request that also waits for another row may be denied there, so its hits are not treated as reserved.
     let _of_two = queues.enter(&[shortfall(1, 1), shortfall(2, 1)]).unwrap();
     assert!(!queues.is_spoken_for(row_ref(1), 1));
 }
@@ -103,7 +103,7 @@ fn rights_that_come_before_the_wait_begins_are_not_lost() {
         poll_with_wake_flag(&mut waiting).0,
         Poll::Ready(WakeReason::Retry)
     );
-    // Too late: it waits on in its place.
+    // The woken request found no tokens, so it keeps waiting at the same position.
     assert_eq!(poll_with_wake_flag(&mut waiting).0, Poll::Pending);
 }
 
@@ -112,10 +112,10 @@ fn a_woken_request_that_leaves_wakes_the_next() {
     let queues = WaitQueues::default();
     let (mut waiting, flags) = enqueue_waiters(&queues, &[2, 2, 2, 2]);
     queues.rights_came(row_ref(1), 2);
-    // Its client is gone.
+    // The first request's client disconnects.
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true, true, false, false]);
-    // The next hears of it and leaves at its deadline, and the one after takes it.
+    // The second request is woken but leaves at its deadline, which wakes the third.
     assert_eq!(
         poll_with_wake_flag(&mut waiting[0]).0,
         Poll::Ready(WakeReason::Retry)
@@ -127,7 +127,7 @@ fn a_woken_request_that_leaves_wakes_the_next() {
         Poll::Ready(WakeReason::Retry)
     );
     drop(waiting.remove(0));
-    // Perhaps it did not need all.
+    // The served request may have left some tokens, so the last request is woken too.
     assert_eq!(were_woken(&flags), [true; 4]);
     assert_eq!(queues.stats().waiting, 1);
 }
@@ -143,7 +143,7 @@ fn a_woken_request_is_not_overtaken() {
     );
     drop(waiting.remove(0));
     assert_eq!(were_woken(&flags), [true, true, false]);
-    // It hears of it once it has had its turn.
+    // The third request is woken only after the second has been decided.
     assert_eq!(
         poll_with_wake_flag(&mut waiting[0]).0,
         Poll::Ready(WakeReason::Retry)
@@ -217,7 +217,7 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
         (TOKEN_WAITERS_MAX, TOKEN_WAITERS_MAX)
     );
     assert_eq!(queues.stats().turned_away, 20);
-    // A request that one row rejects waits for no other.
+    // A request that one row's queue rejects is removed from the queues of its other rows.
     inside.pop();
     assert!(queues.enter(&[shortfall(30, 7), shortfall(0, 1)]).is_none());
     assert_eq!(
@@ -238,7 +238,7 @@ fn a_request_that_changes_rows_goes_last_even_in_full_queues() {
     assert_eq!(were_woken(&flags), [true, false]);
     let mut turned = waiting.remove(0);
     turned.turn_to(&[shortfall(2, 5)]);
-    // What it was woken for is for the next.
+    // Moving to another row passes the wake-up to the next request.
     assert_eq!(were_woken(&flags), [true, true]);
     assert_eq!((queues.largest(row_ref(1)), queues.largest(row_ref(2))), (1, 5));
     assert_eq!(queues.stats().waiting, TOKEN_WAITERS_MAX);
@@ -289,7 +289,7 @@ fn no_token_stays_unused_while_a_thread_waits_for_it() {
                 scope.spawn(move || (0..ROUNDS).for_each(|_| take_hits_blocking(queues, pool, 1 + n % 3)))
             })
             .collect();
-        // Exactly what all of them want, in small pieces: whoever is forgotten waits for ever.
+        // Supply exactly the total demand, in small amounts, so that a lost wake-up blocks a thread forever.
         let mut rest = ROUNDS * (0..TAKERS).map(|n| 1 + n % 3).sum::<u64>();
         while rest > 0 {
             let piece = rest.min(1 + rest % 4);

@@ -20,7 +20,7 @@ pub struct Confirmation {
     pub key: RowKey,
     /// Hits that the sender has counted; at most [`COUNT_MAX`].
     pub count: u64,
-    /// In a reply, the receiver's count as the sender knows it. `None` requests a reply.
+    /// In a reply, the receiver's count as known to the sender. `None` means that this message is a request for a reply.
     pub heard: Option<u64>,
 }
 

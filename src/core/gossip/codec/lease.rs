@@ -9,8 +9,8 @@ use crate::lease::bucket::balance::PoolShape;
 use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, TokenHolds};
 use crate::replica::ReplicaId;
 
-/// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
-/// length or a condition with its layout.
+/// The maximum size of the lease header in bytes, in addition to [`super::frame_bytes`] and the messages. The header has two
+/// timestamps, followed by either the padding length or the sender's health and arbiter layout.
 pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
@@ -20,23 +20,23 @@ pub(crate) struct LeaseReport {
     pub(crate) report_serial: u64,
     /// Increases whenever the node lowers its lease. The node ignores grants for an earlier term.
     pub(crate) term: u64,
-    /// The limit, less the weight of the previous window.
+    /// The limit minus the weighted hits of the previous window.
     pub(crate) effective_limit: u64,
     /// The hits that the node has admitted.
     pub(crate) admitted_hits: u64,
     /// The node's current lease.
     pub(crate) lease_ceiling: u64,
-    /// `count` plus the waiting requests that fit the lease.
+    /// `admitted_hits` plus the cost of the waiting requests that fit in the lease.
     pub(crate) covered: u64,
-    /// `count` plus all waiting requests.
+    /// `admitted_hits` plus the cost of all waiting requests.
     pub(crate) wanted_ceiling: u64,
-    /// The cost of the first request that does not fit.
+    /// The cost of the first waiting request that does not fit in the lease.
     pub(crate) first_uncovered_cost: u64,
-    /// Whether the requests that do not fit have different costs.
+    /// Whether the waiting requests that do not fit in the lease have different costs.
     pub(crate) has_mixed_costs: bool,
     /// Whether another limit may still deny some of the waiting requests.
     pub(crate) depends_on_other_limits: bool,
-    /// Whether the node wants a reply: for `wanted`, or to renew its lease in advance.
+    /// Whether the node wants a reply, either to raise its lease to `wanted_ceiling` or to renew the lease in advance.
     pub(crate) is_request: bool,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum GrantStatus {
     Partial,
     /// The request is fully served.
     Complete,
-    /// The limit is reached: the node's count cannot exceed `most`.
+    /// The limit is reached: the node's count cannot exceed `count_max`.
     Exhausted { count_max: u64 },
     /// The node must give back all but `keep` unused hits, and report. If `preempts` is set, the hits of waiting requests count
     /// as unused.
@@ -111,21 +111,21 @@ pub(crate) enum NodeHealth {
     Ready = 1,
     /// The sender has recently stalled or lagged, so other nodes arbitrate.
     Recovering = 2,
-    /// The sender is recovering and also reads its datagrams late. It keeps using its leases, and requests should not wait for
-    /// it.
+    /// The sender is recovering and also reads its datagrams late. The sender keeps using its leases, and requests should not
+    /// wait for its replies.
     Lagging = 3,
 }
 
-/// The scheme by which the sender derives arbiters from the membership, stated in the second byte of the padding. Zero, or no
-/// byte, is the default: one group.
+/// The scheme that the sender uses to choose arbiters among the members. It is encoded in the second byte of a frame's padding.
+/// A zero or missing byte means the default layout, which has one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ArbiterLayout(u8);
 
 impl ArbiterLayout {
     const LEGACY_BIT: u8 = 0x80;
 
-    /// Creates a layout. The member limit keeps `groups` below 128, the most that can be encoded. A legacy layout compares
-    /// greater than all others.
+    /// Creates a layout. The limit on cluster size keeps `groups` below 128, the largest number that can be encoded. A legacy
+    /// layout compares greater than all other layouts.
     pub(crate) fn new(groups: usize, is_legacy: bool) -> Self {
         let further = u8::try_from(groups.saturating_sub(1)).unwrap_or(u8::MAX);
         Self(further.min(!Self::LEGACY_BIT) | if is_legacy { Self::LEGACY_BIT } else { 0 })
@@ -152,7 +152,7 @@ pub(crate) struct LeaseFrame {
     pub(crate) echoed_timestamp: Option<u64>,
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
     pub(crate) sender_health: Option<NodeHealth>,
-    /// The sender's arbiter layout. Sent only together with `condition`.
+    /// The sender's arbiter layout. Sent only together with `sender_health`.
     pub(crate) layout: ArbiterLayout,
     /// Bytes that test whether the path carries large datagrams.
     pub(crate) padding_bytes: usize,
@@ -177,10 +177,12 @@ struct WireMessage {
     message: LeaseMessage,
 }
 
-/// The index of a message, and the fields of its [`TokenHolds`]. The padding has a list of them after the condition and the layout.
+/// The refunds of one message on the wire: the message's index, and the fields of its [`TokenHolds`]. A frame's padding
+/// contains a list of these tuples, after the health and layout bytes.
 type WireRefunds = (u64, u64, u64);
 
-/// The most bytes that one [`WireRefunds`] adds to a frame, including the growth of the lengths of the list and the padding.
+/// The most bytes that one [`WireRefunds`] adds to a frame. This includes the growth of the length prefixes of the list and the
+/// padding.
 const REFUNDS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
 
 impl WireMessage {

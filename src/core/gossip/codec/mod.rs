@@ -44,19 +44,19 @@ pub const FRAME_VERSION_TOKENS: u8 = 3;
 /// The most bytes that a decoded frame may occupy: the size limit of a UDP datagram.
 pub const FRAME_BYTES_MAX: usize = 65_536;
 
-/// The size of the largest frame that is sent. A receiver limits the decoded size, which is less than three times the encoded
-/// size that `size` computes.
+/// The maximum size in bytes of an outgoing frame. Receivers limit the size of a frame after decoding, and decoding expands a
+/// frame to less than three times the size that the `size` module computes.
 pub const FRAME_BYTES_SENT_MAX: usize = FRAME_BYTES_MAX / 3;
 
 /// The largest count that a replica may report for a row: the capacity of a row's packed counter.
 pub const COUNT_MAX: u64 = (1 << 40) - 1;
 
-/// The highest log version that a frame may contain. A million versions per second reach it in nine years, and it is low enough
-/// that arithmetic on versions cannot overflow.
+/// The highest log version that a frame may contain. A log that grows by a million versions per second needs nine years to
+/// reach it. The value is low enough that arithmetic on versions cannot overflow.
 pub const LOG_VERSION_MAX: Version = 1 << 48;
 
-/// The most recipients of one replica's grants in one row. A row with that many takes 400 bytes and still fits every frame. A
-/// node seldom asks more than three peers.
+/// The maximum number of replicas to which one replica can grant tokens of one row. A row with that many grants takes 400 bytes
+/// and still fits in any frame. A node seldom requests tokens from more than three peers.
 pub const GRANTS_PER_ROW_MAX: usize = 16;
 
 /// A position in a replica's version log. Versions are contiguous and start at 1; 0 means "nothing yet".
@@ -71,12 +71,12 @@ pub struct Interval {
     pub to: Version,
 }
 
-/// An interval that was received beyond the confirmed prefix of a log, with the version at which it becomes complete.
+/// An interval of a log that was received but is not confirmed yet, and the version needed to confirm it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ReceivedInterval {
     /// The received versions.
     pub interval: Interval,
-    /// The version up to which the log must be held for the interval to count, as in [`Delta::complete_at`].
+    /// The interval can be confirmed only once the log is held up to this version. See [`Delta::complete_at`].
     pub complete_at: Version,
 }
 
@@ -109,10 +109,10 @@ pub struct Delta {
     pub log: ReplicaId,
     /// The interval of the log that the rows cover.
     pub interval: Interval,
-    /// The version up to which the log must be held for the interval to be complete. Rows that have moved out of the interval
-    /// have at most this version.
+    /// The interval is complete only once the receiver holds the log up to this version. A row that changes again moves from
+    /// the interval to a later version, which is at most this one.
     pub complete_at: Version,
-    /// Whether the sender has more of this log and paused. The receiver must request the rest.
+    /// Whether the sender truncated its reply and has more rows of this log. The receiver must request the rest.
     pub paused: bool,
     /// The rows, in ascending order of version.
     pub rows: Vec<DeltaRow>,
@@ -123,22 +123,23 @@ pub struct Delta {
 pub struct DeltaRow {
     /// The row's version in the log.
     pub version: Version,
-    /// The replica that owns the count, if it is not the log's owner: the row was adopted from a dead replica.
+    /// The replica that owns the count, or `None` for the log's owner. It is set when the log's owner adopted the row from a
+    /// dead replica.
     pub subject: Option<ReplicaId>,
     /// The counter that the row belongs to.
     pub key: RowKey,
-    /// The subject's own count; 1 to [`COUNT_MAX`].
+    /// The count of the replica that owns the row; 1 to [`COUNT_MAX`].
     pub count: u64,
     /// The part of the count that the subject granted to other replicas: at most [`GRANTS_PER_ROW_MAX`] grants, sorted by recipient.
     /// Versions before 3 omit it.
     pub grants: Vec<Grant>,
 }
 
-/// The tokens of one row that its subject granted to another replica.
+/// The tokens of one row that the owner of the count granted to another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Grant {
-    /// The recipient's [`crate::bounded::replica_hash`], so that a grant need not name a replica that the frame's receiver does
-    /// not know.
+    /// The recipient's [`crate::bounded::replica_hash`]. A hash is used because the node that receives the frame may not know
+    /// the recipient.
     pub taker: u64,
     /// The cumulative tokens granted; 1 to [`COUNT_MAX`].
     pub hits: u64,
@@ -169,8 +170,8 @@ pub struct Digest {
     pub wants_reply: bool,
     /// The exclusive lower bound of the replicas whose logs this page covers; `None` for the first page.
     pub above: Option<ReplicaId>,
-    /// The inclusive upper bound of the replicas; `None` for the last page. A log in the page's range that is not listed is not
-    /// held at all.
+    /// The inclusive upper bound of the replica IDs that this page covers; `None` for the last page. If a log in this range is
+    /// not listed, the sender holds none of it.
     pub up_to: Option<ReplicaId>,
     /// The logs, sorted by replica.
     pub entries: Vec<DigestEntry>,
@@ -183,11 +184,12 @@ pub struct DigestEntry {
     pub log: ReplicaId,
     /// The version up to which the log is held without gaps.
     pub confirmed: Version,
-    /// The intervals received beyond `confirmed`. A peer that can supply all requested versions may skip them.
+    /// The intervals received beyond `confirmed`. A peer may omit these intervals from a repair if it can supply all requested
+    /// versions.
     pub received: Vec<ReceivedInterval>,
 }
 
-/// The reason why bytes are not a valid frame. They changed no state.
+/// The reason why received bytes are not a valid frame. An invalid frame changes no state.
 #[derive(Debug, Error)]
 pub enum FrameError {
     /// This node does not support the frame's version.

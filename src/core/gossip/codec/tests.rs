@@ -353,7 +353,7 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
         version: 5,
         ..deltas[0].rows[0].clone()
     };
-    // Each with another rule is a group of its own.
+    // Each row gets a different rule, so each row forms a separate group.
     let alone = repeat_to_fill_frame(
         &row,
         overhead + delta_overhead_bytes(&sender),

@@ -1,22 +1,23 @@
 //! Tracks how much of another replica's version log has been received, despite loss and reordering.
 //!
 //! A range of a log can arrive long before earlier ranges. Its rows are merged immediately, since merges commute. The range is
-//! *claimed* only when all earlier versions are held, as well as every row that has since moved from it to a later version
-//! (`complete_at`). [`LogProgress::confirmed_version`] is the highest claimed version, with this invariant:
+//! *claimed* (reported as held) only when two conditions are met. All earlier versions must be held. The rows that have since
+//! moved from the range to later versions, up to `complete_at`, must be held too. [`LogProgress::confirmed_version`] is the
+//! highest claimed version, with this invariant:
 //!
-//! > For every row that the owner released at a version up to `confirmed`, this replica holds at least
-//! > the count that was released there, or the row's window has ended.
+//! > For every row that the owner logged at a version up to the confirmed version, this replica holds at least the logged
+//! count, or the row's window has ended.
 
 use std::collections::BTreeMap;
 
 use crate::gossip::codec::{Interval, ReceivedInterval, Version};
 
-/// The maximum number of received ranges above the confirmed version. A datagram that would need more is merged but not
-/// claimed. At 20% packet loss, a tick of 100 pushes leaves about 20 gaps.
+/// The maximum number of received ranges above the confirmed version. If a datagram would exceed it, its rows are merged but
+/// its range is not recorded. At 20% packet loss, a tick of 100 pushes leaves about 20 gaps.
 const SEGMENTS_MAX: usize = 256;
 
-/// The maximum number of distinct `complete_at` values in a condensed contiguous range. Each sender has its own value, which
-/// changes with each compaction.
+/// The maximum number of distinct `complete_at` values that are kept when adjacent received ranges are combined. The values
+/// differ between senders, and change whenever a sender compacts the log.
 const DISTINCT_COMPLETION_VERSIONS_MAX: usize = 12;
 
 type Segment = ReceivedInterval;
@@ -45,8 +46,8 @@ impl<T> LogProgress<T> {
         self.confirmed_version
     }
 
-    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`DISTINCT_COMPLETION_VERSIONS_MAX`], so that a
-    /// repair based on them starts with missing data.
+    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed
+    /// [`DISTINCT_COMPLETION_VERSIONS_MAX`], so that the result reveals the first gap and a repair starts with missing data.
     pub(crate) fn received_ranges(&self, max: usize) -> Vec<ReceivedInterval> {
         let mut received = condense_segments(&self.received_segments);
         received.truncate(max);
@@ -69,8 +70,8 @@ impl<T> LogProgress<T> {
             || pairs.any(|pair| pair[0].interval.to < pair[1].interval.after)
     }
 
-    /// Returns whether `range`, with rows at `versions`, can be recorded within the limit of `pending_rows_max` pending rows. A
-    /// range that is confirmed immediately always fits.
+    /// Returns whether `range`, with rows at `versions`, can be recorded without exceeding `pending_max` pending rows. A range
+    /// that is confirmed immediately always fits.
     pub(crate) fn has_room(&self, range: ReceivedInterval, versions: &[Version], pending_max: usize) -> bool {
         let (interval, complete_at) = (range.interval, range.complete_at);
         let continues = interval.after <= self.confirmed_version && complete_at <= interval.to;
@@ -84,8 +85,8 @@ impl<T> LogProgress<T> {
         self.received_segments.len() + 2 <= SEGMENTS_MAX && self.pending_rows.len() + fresh <= pending_max
     }
 
-    /// Discards the highest ranges above `range` until it fits, and returns their pending rows. The confirmed version advances
-    /// from the lowest range, which must never wait for space that higher ranges occupy.
+    /// Makes room for `range` by discarding higher ranges, highest first, and returns their pending rows. Lower ranges take
+    /// priority, because the confirmed version cannot advance without them.
     pub(crate) fn make_room(
         &mut self,
         range: ReceivedInterval,
@@ -109,8 +110,8 @@ impl<T> LogProgress<T> {
         evicted
     }
 
-    /// Records a received `interval` and its `rows`, which count once the log is held up to `complete_at`. `join` combines a
-    /// pending row with a new one at the same version. Returns the newly confirmed rows in ascending order.
+    /// Records a received `interval` and its `rows`. The rows stay pending until the log is held up to `complete_at`. `join`
+    /// combines a pending row with a new one at the same version. Returns the newly confirmed rows in ascending order.
     pub(crate) fn record_interval(
         &mut self,
         interval: Interval,
@@ -205,7 +206,8 @@ impl<T> LogProgress<T> {
         self.received_segments = merged;
     }
 
-    /// Advances the confirmed version to the last contiguous segment end that satisfies every `complete_at` before it.
+    /// Advances the confirmed version over contiguous received segments. It stops at the last segment end that is at least as
+    /// high as the `complete_at` of every segment up to that point.
     fn advance_confirmed_version(&mut self) -> Vec<(Version, T)> {
         let (mut reached, mut needed, mut closed) = (self.confirmed_version, 0, self.confirmed_version);
         for segment in &self.received_segments {
@@ -237,10 +239,10 @@ impl<T> LogProgress<T> {
 
 /// Returns the same ranges in fewer segments, without lowering any `complete_at`.
 ///
-/// Two senders that compacted a log at different times send different `complete_at` values, which can alternate between frames.
-/// Confirming a segment requires all earlier values to be satisfied anyway, so a segment can take the highest of them and join
-/// its predecessor. The values in a contiguous range then increase strictly. If there are too many, the lowest are dropped:
-/// they matter only to the senders that hold the least.
+/// Two senders that compacted a log at different times send different `complete_at` values, so the values can alternate between
+/// frames. A segment cannot be confirmed before the segments that precede it. It is therefore merged into an adjacent
+/// predecessor whose `complete_at` is at least as high. The values in a contiguous range then increase strictly. If too many
+/// values remain, the lowest are dropped, because only the senders that hold the least of the log need them.
 fn condense_segments(segments: &[Segment]) -> Vec<Segment> {
     let mut condensed: Vec<Segment> = Vec::new();
     let mut run = 0;
@@ -336,13 +338,13 @@ mod tests {
             interval: Interval { after, to },
             complete_at,
         };
-        // Four may wait, and do: (0, 2] for what is compacted up to 4, and two pushes.
+        // Fill the limit of four pending rows: the range (0, 2], which is complete at version 4, and two pushes.
         assert!(record_interval(&mut progress, 0, 2, 4).is_empty());
         assert!(record_interval(&mut progress, 6, 7, 7).is_empty());
         assert!(record_interval(&mut progress, 8, 9, 9).is_empty());
         assert_eq!(progress.make_room(range(9, 10, 10), &[10], 4), Vec::<u64>::new());
         assert!(!progress.has_room(range(9, 10, 10), &[10], 4));
-        // Known versions need no room; new ones take that of the last.
+        // Versions that are already pending need no room. New versions evict the highest pending range.
         assert!(progress.has_room(range(0, 2, 4), &[1, 2], 4));
         assert_eq!(progress.make_room(range(2, 4, 4), &[3], 4), [9]);
         assert_eq!(progress.make_room(range(2, 4, 4), &[3, 4], 4), [7]);
@@ -371,7 +373,7 @@ mod tests {
         assert_eq!((progress.confirmed_version(), progress.pending_rows()), (4, 1));
         assert_eq!(progress.lower_confirmed_version(2), [7]);
         assert_eq!((progress.confirmed_version(), progress.has_gap()), (2, false));
-        // Once what is missing has come, so has what lay beyond it: not before.
+        // The confirmed version advances again only when the missing versions arrive.
         assert_eq!(record_interval(&mut progress, 2, 6, 6), [3, 4, 5, 6]);
         assert_eq!(progress.confirmed_version(), 6);
     }
@@ -387,7 +389,7 @@ mod tests {
     fn frames_of_two_givers_that_take_turns_are_told_as_one_stretch_and_leave_room_for_all() {
         let mut progress = LogProgress::default();
         let frames = 4 * SEGMENTS_MAX as u64;
-        // Both compacted the log, one at 900 before its end.
+        // Two senders alternate. Both compacted the log: one at its end, and the other 900 versions earlier.
         for frame in 0..frames {
             let (after, to) = (frame * 50, frame * 50 + 50);
             let complete_at = if frame % 2 == 0 {
@@ -412,8 +414,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whoever goes by the pieces told skips nothing that was not received under such a condition, and finds the
-        /// first gap.
+        /// The reported ranges contain only received versions, never lower a `complete_at`, and reveal the first gap.
         #[test]
         fn what_is_told_of_received_stretches_promises_no_more_than_was_received(
             sends in proptest::collection::vec((1_u64..400, 1_u64..12, 0_u64..90), 1..80)
@@ -442,7 +443,7 @@ mod tests {
             prop_assert!(told_gap.is_none_or(|(pieces, _)| pieces <= DISTINCT_COMPLETION_VERSIONS_MAX));
         }
 
-        /// The reference keeps, for each single version, the least condition it was received under.
+        /// Compares the confirmed version with a reference model that stores the lowest received `complete_at` of each version.
         #[test]
         fn the_claim_equals_that_of_a_version_by_version_reference(
             sends in proptest::collection::vec((0_u64..40, 1_u64..12, 0_u64..12), 1..60)

@@ -1,7 +1,7 @@
 //! The received part of each replica's version log, and its gaps.
 //!
-//! Rows can be rejected, or arrive out of order. The version that this node claims to hold never passes such a hole. Rows that
-//! were merged without being claimed are tracked, so that this node can relay them if the log's owner dies.
+//! A rejected or delayed row leaves a hole in a log. This node claims (reports as held) only the versions below the first hole.
+//! Rows that were merged but not claimed are tracked, so that this node can relay them if the log's owner dies.
 
 use std::time::Duration;
 
@@ -18,14 +18,16 @@ use crate::table::RowRef;
 /// one path, and shorter than a tick.
 const GAP_REQUEST_DELAY: Duration = Duration::from_millis(3);
 
-/// The log of a dead replica is orphaned after this long without a delta. Relays reply on every tick if they have more.
+/// The log of a dead replica counts as orphaned after this long without a delta. Peers that still have rows of the log would
+/// have sent them on every tick.
 const ORPHANED_LOG_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The maximum number of merged rows per log that have no log position. This node adds further ones to its own log, even while
-/// the owner is alive.
+/// The maximum number of merged rows per log that have no position in that log. Beyond this number, this node adds such rows to
+/// its own log, even while their owner is alive.
 const UNLOGGED_ROWS_MAX: usize = 4096;
 
-/// The maximum log entries scanned per tick for a live row. It takes a millisecond after a large window has ended.
+/// The maximum number of log entries scanned per tick in search of an unexpired row. A scan of this size, which occurs after a
+/// large window has ended, takes a millisecond.
 const SCANNED_ENTRIES_MAX: usize = 1 << 16;
 
 /// The maximum number of received ranges that a digest lists per log.
@@ -37,12 +39,12 @@ const HOLE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a row is requested again if its window started too far in the future.
 const FUTURE_ROW_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// A merged row that has no confirmed position in a log yet, and the replica (`subject`) whose count it carries.
+/// A merged row that has no confirmed position in a log yet, and the replica (`count_owner`) whose count it carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PendingRow {
     pub(crate) row: RowRef,
     pub(crate) count_owner: OriginIndex,
-    /// Whether the merge raised the count. If not, the count was already known and is still covered as before.
+    /// Whether the merge raised the count. If false, the count was already known, and its earlier log position still applies.
     pub(crate) has_raised_count: bool,
 }
 
@@ -61,7 +63,7 @@ impl PendingRow {
 pub(crate) enum RowRejection {
     /// The row's window starts too far in the future.
     FutureWindow,
-    /// The table has no row to evict.
+    /// The counter table is full, and no row can be evicted.
     TableFull,
 }
 
@@ -82,7 +84,7 @@ pub(crate) struct ReplicaLog {
     owner: OriginIndex,
     /// The row at each version.
     entries: VersionLog,
-    /// The confirmed version, and the ranges received above it. The local log uses `local_version` instead.
+    /// The confirmed version, and the ranges received above it. The local log uses `newest_local_version` instead.
     progress: LogProgress<PendingRow>,
     /// The newest version of the local log; unused for other logs.
     newest_local_version: Version,
@@ -91,11 +93,11 @@ pub(crate) struct ReplicaLog {
     /// The lowest version with a live row, updated on each tick and by new deltas.
     first_live_row_version: Option<Version>,
     hole: Option<RejectedRowsHole>,
-    /// Rows whose count rose without a log position that covers the increase.
+    /// The rows whose count increased without a corresponding entry in this log.
     unlogged_rows: Vec<PendingRow>,
     /// The arrival time of the last delta of this log, from any sender.
     last_delta_at: Duration,
-    /// The time at which to request the missing range before a received one from the owner.
+    /// The time at which to ask the log's owner for the versions that are missing before a received range.
     gap_request_at: Option<Duration>,
 }
 
@@ -129,8 +131,9 @@ impl ReplicaLog {
         self.cap_before_hole(self.confirmed_version())
     }
 
-    /// Returns the version up to which this node may send the log, never past a hole. For a live peer's log, that is the
-    /// confirmed version as of the last tick, since the owner repairs the rest. Otherwise it is the current one.
+    /// Returns the version up to which this node may relay the log. If the owner is live, this is the confirmed version as of
+    /// the last tick, because the owner repairs newer versions itself. If the owner is dead, it is the current confirmed
+    /// version. The result is always below any rejected row.
     pub(crate) fn relayable_version(&self, is_owner_live: bool) -> Version {
         let held = self.confirmed_version();
         let relayed = if self.owner != LOCAL && is_owner_live {
@@ -141,8 +144,8 @@ impl ReplicaLog {
         self.cap_before_hole(relayed)
     }
 
-    /// Returns the version that a peer can confirm from what this node relays. It is 0 if a hole truncates the log and rows may
-    /// have moved to versions above the hole.
+    /// Returns the highest version that a peer can confirm from the rows that this node relays. Returns 0 if relaying stops at
+    /// a rejected row (a hole) and earlier rows may have moved to versions above the hole.
     pub(crate) fn confirmable_version(&self, is_owner_live: bool) -> Version {
         let relayed = self.relayable_version(is_owner_live);
         let is_whole = self.hole.is_none()
@@ -179,9 +182,10 @@ impl ReplicaLog {
         }
     }
 
-    /// Returns the digest entry of the log, or `None` if it is empty or belongs to a dead replica and has no live row. An
-    /// unlisted log counts as not held, and peers keep resending it. It must therefore be listed while it has any live row,
-    /// whether its owner counted or adopted that row.
+    /// Returns the digest entry of the log. Returns `None` if the log is empty, or if its owner is dead and it has no live row.
+    ///
+    /// Peers keep resending any log that a digest omits. A log must therefore be listed while it has any live row, including a
+    /// row that its owner adopted.
     pub(crate) fn digest_entry(&self, owner: &Origin) -> Option<DigestEntry> {
         let is_listed = if self.owner == LOCAL {
             self.newest_local_version > 0
@@ -242,7 +246,8 @@ impl ReplicaLog {
         self.entries.entries_after(after)
     }
 
-    /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete.
+    /// Returns the `complete_at` of the range `(after, to]`: the version up to which a receiver must hold the log before it can
+    /// confirm the range.
     pub(crate) fn version_completing_range(&self, after: Version, to: Version) -> Version {
         self.entries
             .version_completing_range(after, to, self.complete_up_to_version())
@@ -262,8 +267,8 @@ impl ReplicaLog {
         self.newest_local_version
     }
 
-    /// Discards higher received ranges until the range of `delta` fits, given a table of `capacity` rows. Returns whether it
-    /// fits, and the discarded rows that had raised a count.
+    /// Makes room for the range of `delta` by discarding higher received ranges. `capacity` is the size of the counter table in
+    /// rows. Returns whether the range fits, and the discarded rows that had raised a count.
     pub(crate) fn make_room(&mut self, delta: &Delta, capacity: u32) -> (bool, Vec<PendingRow>) {
         let pending_max = pending_rows_max(capacity as usize);
         let versions: Vec<_> = delta.rows.iter().map(|row| row.version).collect();
@@ -285,7 +290,7 @@ impl ReplicaLog {
         rows: &mut RowStore,
     ) {
         let interval = delta.interval;
-        // The row of an empty position can be anywhere up to `complete_at`, also in a later delta.
+        // If a version has no row, its row may have moved to any version up to `complete_at`, possibly in a later delta.
         if interval.to - interval.after != delta.rows.len() as u64 {
             self.entries.record_moved_rows(delta.complete_at);
         }
@@ -332,20 +337,21 @@ impl ReplicaLog {
         });
     }
 
-    /// Records a count that rose without a log position to cover it, because a relay sent a newer count at a confirmed version.
-    /// This node must relay it if the owner dies. Returns false if there are too many such rows to wait for that.
+    /// Records a count that increased without a new log entry. This happens when a peer relays a newer count at an already
+    /// confirmed version. This node must relay the count if the log's owner dies. Returns false if the log has too many such
+    /// rows, so that the caller must relay them now.
     pub(crate) fn add_unlogged_row(&mut self, pending: PendingRow) -> bool {
         self.unlogged_rows.push(pending);
         self.unlogged_rows.len() < UNLOGGED_ROWS_MAX
     }
 
-    /// Removes and returns the merged rows that the confirmed part of the log does not cover. Once the owner is dead, no node
-    /// relays them in this log.
+    /// Removes and returns the merged rows that are not in the confirmed part of the log. After the log's owner dies, no node
+    /// relays these rows as part of this log.
     pub(crate) fn take_unconfirmed_rows(&mut self, rows: &RowStore) -> Vec<PendingRow> {
         let received = self.progress.take_pending_rows().into_iter();
         let mut orphans: Vec<_> = received.filter(|pending| pending.has_raised_count).collect();
         orphans.append(&mut self.unlogged_rows);
-        // Entries above a claim that was retracted to a hole are not relayed either.
+        // The confirmed version may have been lowered to a hole. The entries above it are not relayed either.
         let unclaimed = self.entries.take_entries_after(self.progress.confirmed_version());
         orphans.extend(unclaimed.filter_map(|entry| {
             let (row, _) = rows.by_entry(entry)?;
@@ -413,7 +419,7 @@ pub(crate) struct ReplicaLogs {
     empty_log: ReplicaLog,
     /// The earliest deadline for requesting a missing range.
     next_gap_request_at: Option<Duration>,
-    /// The last time that a claim was retracted to request rejected rows again.
+    /// The last time that a confirmed version was lowered so that peers resend rejected rows.
     holes_retried_at: Duration,
 }
 
@@ -496,8 +502,9 @@ impl ReplicaLogs {
         }
     }
 
-    /// Clears the expired holes in the logs of `owners`. If the table `has_room`, lowers each confirmed version to below any
-    /// other hole, so that peers resend the rejected rows. Returns the rows above the holes that are no longer confirmed.
+    /// Handles the holes that rejected rows left in the logs of `owners`. Expired holes are cleared. If the table `has_room`,
+    /// the confirmed version of each log is lowered to below its remaining hole, so that peers resend the rejected rows.
+    /// Returns the rows that are no longer confirmed as a result.
     pub(crate) fn repair_holes(
         &mut self,
         owners: &[OriginIndex],

@@ -25,7 +25,8 @@ pub(super) struct PackedRow {
 }
 
 impl LogEntry {
-    /// Creates an entry for the count of `subject` in `row`. The subject is the log's owner, or a dead replica it adopted.
+    /// Creates an entry for the count of `subject` in `row`. `subject` is the log's owner, or a dead replica whose count the
+    /// owner adopted.
     pub(crate) fn new(version: Version, row: RowRef, subject: OriginIndex) -> Self {
         let packed = PackedRow {
             table_slot: row.slot,
@@ -65,8 +66,8 @@ fn epoch_low_bits(row: RowRef) -> u16 {
 
 /// The entries of one log in ascending order of version.
 ///
-/// A row that is released again gets a new version. Its old entry remains until the next compaction, so that a repair of the
-/// old range still carries the row. After a compaction, a range is complete only together with all versions up to
+/// A row gets a new version each time it is logged. Its old entry remains until the next compaction, so that a repair of the
+/// old range still carries the row. After a compaction, a receiver can confirm a range only once it holds all versions up to
 /// [`VersionLog::version_completing_range`].
 #[derive(Debug, Default)]
 pub(crate) struct VersionLog {
@@ -90,8 +91,8 @@ impl VersionLog {
         }
     }
 
-    /// Truncates the log at `after`, and returns the removed entries. The caller relays them in another log, so earlier ranges
-    /// no longer depend on them.
+    /// Truncates the log at `after`, and returns the removed entries. The caller relays those entries in another log, so the
+    /// remaining ranges can be complete without them.
     pub(crate) fn take_entries_after(&mut self, after: Version) -> impl Iterator<Item = LogEntry> {
         self.compacted_version = self.compacted_version.min(after);
         self.rows_moved_up_to = self.rows_moved_up_to.min(after);
@@ -103,8 +104,8 @@ impl VersionLog {
         self.entries.entries_after(after)
     }
 
-    /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete. This node holds
-    /// the log up to `held`.
+    /// Returns the `complete_at` of the range `(after, to]`: the version up to which a receiver must hold the log before it can
+    /// confirm the range. `held` is the version up to which this node holds the log.
     pub(crate) fn version_completing_range(&self, after: Version, to: Version, held: Version) -> Version {
         let left_behind = self.compacted_version.max(self.rows_moved_up_to.min(held));
         if after < left_behind {
@@ -114,8 +115,8 @@ impl VersionLog {
         }
     }
 
-    /// Records that rows up to version `to` may have moved to later versions. A part of that range is then not complete by
-    /// itself.
+    /// Records that rows at versions up to `to` may have moved to later versions. A receiver then needs those later versions to
+    /// confirm any part of that range.
     pub(crate) fn record_moved_rows(&mut self, to: Version) {
         self.rows_moved_up_to = self.rows_moved_up_to.max(to);
     }

@@ -6,11 +6,11 @@ use weir_rules::KeyHash;
 
 use crate::gossip::send::pacer::Pacer;
 
-/// Clusters up to this size never batch: a push costs them few datagrams.
+/// Clusters of up to this many nodes never batch pushes, because a push to so few peers takes few datagrams.
 pub(crate) const UNBATCHED_CLUSTER_SIZE_MAX: u64 = 5;
 
-/// A node is loaded when more than ten clients per second cause a push, after a burst of 16. Below that rate, the
-/// tick would send as many datagrams.
+/// The average interval between urgent pushes below which a node counts as loaded: ten clients per second, after a burst of 16.
+/// At lower rates, batching on the tick would save no datagrams.
 const PUSH_INTERVAL: Duration = Duration::from_millis(100);
 const PUSH_BURST: u32 = 16;
 /// A node counts as loaded for this long after the rate was exceeded.
@@ -32,7 +32,8 @@ impl PushLoad {
         }
     }
 
-    /// Records an urgent change for `client`. A single client causes no load, so it sees an exact countdown at any rate.
+    /// Records an urgent change for `client`. Consecutive changes for the same client count only once. A lone client therefore
+    /// never triggers batching, and sees exact remaining counts at any request rate.
     pub(crate) fn record_urgent_push(&mut self, client: KeyHash, now: Duration) {
         if self.last_pushed_key.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
             self.high_load_until = now + LOAD_COOLDOWN;

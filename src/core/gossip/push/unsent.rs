@@ -12,7 +12,8 @@ use crate::gossip::rows::store::RowStore;
 use crate::gossip::send::pacer::Pacer;
 use crate::table::{RowRef, RowView};
 
-/// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
+/// The minimum length of a long window. Small counts are normally not pushed, but those of long windows are pushed after a
+/// delay, because operators look them up.
 pub(crate) const LONG_WINDOW_THRESHOLD: Duration = Duration::from_secs(3600);
 /// The delay before a small count of a long window is pushed. With repair, it reaches all nodes within ten seconds.
 const SMALL_COUNT_PUSH_DELAY: Duration = Duration::from_secs(5);
@@ -39,7 +40,7 @@ pub(crate) struct PushQueue {
     dirty_rows: Vec<RowRef>,
     /// Small counts of long windows, with the time to send each.
     deferred_rows: VecDeque<(Duration, RowRef)>,
-    /// Counts of dead replicas that no other node relays.
+    /// The counts of dead replicas that this node must push, because no other node relays them.
     inherited_rows: Vec<PendingRow>,
     coalesce_interval: Duration,
     pacer: Pacer,
@@ -88,7 +89,8 @@ impl PushQueue {
         } else if row.bounded && context.has_granted_tokens {
             PushUrgency::NextTick
         } else if urgency == PushUrgency::WhenSignificant || !is_over && !row.bounded && has_peers {
-            // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.
+            // A held-back row is discarded when its window ends (docs/internals/adr/0005). Peers do not use bounded rows for
+            // decisions.
             urgency
         } else {
             PushUrgency::NextTick
@@ -178,7 +180,7 @@ impl PushQueue {
         self.urgent_rows.is_empty() && self.dirty_rows.is_empty() && self.inherited_rows.is_empty()
     }
 
-    /// Returns the number of rows that wait for a push, and of adopted rows that wait for a position in the local log.
+    /// Returns two counts: the rows queued for a push, and the adopted rows not yet appended to the local log.
     pub(crate) fn queued_and_inherited_counts(&self) -> (usize, usize) {
         (
             self.urgent_rows.len() + self.dirty_rows.len(),

@@ -1,6 +1,7 @@
 //! Decides when the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Pure.
 //!
-//! Request threads use the result to decide whether to wake the gossip thread, which uses it to queue the row.
+//! Request threads use the result to decide whether to wake the gossip thread. The gossip thread uses the result to queue the
+//! row.
 
 use weir_rules::GossipSendThresholds;
 
@@ -30,7 +31,8 @@ pub(crate) struct RowChange {
 }
 
 impl RowChange {
-    /// Returns the change for `unsent` refunds, after which `used` hits count. Peers still count the refunded hits.
+    /// Creates the change for `unsent` refunded hits. `used` is the number of hits that count after the refunds. Peers still
+    /// count the refunded hits, so they are added to `used`.
     pub(crate) fn from_refunds(unsent: u64, used: u64, limit: u64, replicas: u32) -> Self {
         Self {
             unsent_hits: unsent,
@@ -51,7 +53,7 @@ impl RowChange {
             replica_count: replicas,
         } = self;
         let remaining = limit.saturating_sub(used);
-        // Denied hits count under some rules. Peers that already deny the key can wait for those.
+        // Some rules also count denied hits. Such hits are not urgent if peers already deny the key.
         let is_denied = used.saturating_sub(unsent) >= limit;
         if own.is_some_and(|own| significance.is_held_back(own, used, limit, replicas)) {
             PushUrgency::WhenSignificant

@@ -1,5 +1,5 @@
-//! Decides when a starting node has caught up: when it holds all log versions that its first peers claim, as far as any node
-//! can still supply them.
+//! Decides when a starting node has caught up. The node has caught up when it holds all log versions in the digests of its
+//! first peers, except for versions that no node can supply any more.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,15 +11,16 @@ use crate::gossip::log::replica_logs::ReplicaLogs;
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 
-/// The minimum time from meeting the first peer to being caught up: five rounds of digests. Nodes that start together have no
-/// data, and may hear from each other first.
+/// The minimum time between discovering the first peer and being caught up: five rounds of digests. The first peer may have
+/// started at the same time and have no data, so the node waits for more peers.
 const PEER_DISCOVERY_TIME_MIN: Duration = Duration::from_millis(500);
 
-/// Catching up ends after this long without progress: the remaining data was lost with its owner, or is on an unreachable peer.
-/// This is twenty rounds of digests. At 50% packet loss, all of them fail in one start out of 10⁵.
+/// Catching up ends after this long without progress, because the remaining data was lost with its owner or is on an
+/// unreachable peer. The timeout spans twenty rounds of digests. At 50% packet loss, all twenty fail in one start out of 10⁵.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum number of peers to catch up with. Each has most of the data, and later changes arrive anyway.
+/// The maximum number of peers to catch up with. More are not needed: each peer has most of the data, and later changes arrive
+/// through normal replication.
 const CATCH_UP_PEERS_MAX: usize = 8;
 
 /// The maximum number of out-of-order pages buffered per peer: more than a digest of 32,768 logs usually has.
@@ -28,18 +29,18 @@ const REORDERED_PAGES_MAX: usize = 4_096;
 /// The log versions that a peer claimed in its first complete digest.
 #[derive(Debug, Default)]
 struct PeerLogVersions {
-    /// The end of the contiguous range that pages have covered; `None` before the first.
+    /// The last log ID up to which the received digest pages have no gap; `None` before the first page.
     last_covered_log: Option<ReplicaId>,
     /// The ranges of the pages that arrived out of order, keyed by their lower bound.
     reordered_pages: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
     is_complete: bool,
-    /// The peer's claims, starting with the first one that this node does not hold.
+    /// The version of each log that the peer claims to hold. Leading entries are removed once this node holds those versions.
     missing_versions: BTreeMap<ReplicaId, Version>,
 }
 
 impl PeerLogVersions {
-    /// Adds a page of the first digest, in any order. A later digest supplies a lost page. Returns whether more logs are
-    /// covered than before.
+    /// Adds a page of the peer's first digest. Pages may arrive in any order, and a page of a later digest can replace a lost
+    /// one. Returns whether the received pages cover more logs than before.
     fn add_digest_page(&mut self, page: &Digest) -> bool {
         let is_covered = page.up_to.is_some() && page.up_to <= self.last_covered_log;
         if is_covered
@@ -68,7 +69,8 @@ impl PeerLogVersions {
         has_advanced
     }
 
-    /// Lowers the claims to those in a page of a later digest. The peer cannot supply rows whose windows have ended since.
+    /// Lowers the versions expected from the peer to those in `page`, which is from a later digest. The peer can no longer
+    /// supply rows whose windows have ended since its first digest.
     fn lower_to_digest_page(&mut self, page: &Digest) {
         let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         for (log, claimed) in self.missing_versions.range_mut((above, Bound::Unbounded)) {

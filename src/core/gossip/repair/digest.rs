@@ -1,8 +1,8 @@
-//! Digests: the log versions that this node holds, and the ranges that a peer lacks by its own digest (Scuttlebutt,
-//! van Renesse et al. 2008; delta-CRDT intervals, Almeida et al. 2018).
+//! Builds digests of the log versions that this node holds, and finds the ranges that a peer lacks from the peer's digest
+//! (Scuttlebutt, van Renesse et al. 2008; delta-CRDT intervals, Almeida et al. 2018).
 //!
-//! A *range page* covers all logs between two IDs, and implies that unlisted logs are not held. A *list page* covers only
-//! the logs that it lists.
+//! A *range page* covers all logs between two IDs, and implies that unlisted logs are not held. A *list page* covers only the
+//! logs that it lists.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const SKIPPABLE_RANGE_VERSIONS_MIN: Version = 32;
 /// The interval between digests for nodes that hold the same versions.
 const IDLE_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// With more former replicas than this, each tick lists the active logs and covers the others round robin.
+/// The maximum number of former replicas for which a tick's digest still covers all logs. Above it, each tick lists the active
+/// logs, and the logs of former replicas are covered round robin.
 const FORMER_REPLICAS_LISTED_MAX: usize = 16;
 
 /// Builds the pages of digests. Each page fits in one frame.
@@ -34,7 +35,7 @@ pub(crate) struct DigestWriter {
     cursor: Option<ReplicaId>,
     /// The cursor of [`DigestWriter::next_inactive_logs_page`].
     inactive_logs_cursor: Option<ReplicaId>,
-    /// When the last page of history was written.
+    /// The time at which the last page for the logs of former replicas was built.
     inactive_page_sent_at: Duration,
     /// The pages of the last tick.
     last_pages: Vec<Digest>,
@@ -116,8 +117,8 @@ impl DigestWriter {
         pages.into_iter().map(build_list_page).collect()
     }
 
-    /// Returns the next range page, if [`DigestWriter::next_pages`] omits the logs of former replicas: one per tick, or one per
-    /// [`IDLE_DIGEST_INTERVAL`] while nothing changes.
+    /// Returns the next digest page for the logs of former replicas, if [`DigestWriter::next_pages`] omits those logs. A page
+    /// is returned on every tick, or once per [`IDLE_DIGEST_INTERVAL`] while the digest is unchanged.
     pub(crate) fn next_inactive_logs_page(
         &mut self,
         origins: &Origins,
@@ -140,8 +141,9 @@ impl DigestWriter {
         self.last_pages == std::slice::from_ref(digest)
     }
 
-    /// Returns whether this tick's digest can be skipped for `peer`: it has not changed for a while, the peer has since sent an
-    /// identical one, and the peer was sent one recently. Any new count on either node changes its digest and ends this.
+    /// Returns whether this tick's digest can be skipped for `peer`. That requires three conditions: the local digest has not
+    /// changed for a while, the peer has since sent an identical digest, and the peer was sent a digest recently. A new count
+    /// on either node changes that node's digest, so digests resume.
     pub(crate) fn can_skip_digest(&self, peer: &Origin, now: Duration) -> bool {
         let agrees = peer
             .digest_matched_at()
@@ -291,8 +293,9 @@ fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry
     digest.entries.get(at.ok()?)
 }
 
-/// Returns the ranges up to `relayable` that a peer lacks according to its digest `entry`. A range that the peer has received
-/// is skipped only if this node can supply all versions up to its `complete_at`; otherwise it could not be confirmed.
+/// Returns the ranges up to version `relayable` that a peer lacks according to its digest `entry`. A range that the peer has
+/// already received is omitted only if this node can supply all versions up to the range's `complete_at`. The peer needs those
+/// versions to confirm the range.
 fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut after = entry.map_or(0, |entry| entry.confirmed);
     let mut missing = Vec::new();

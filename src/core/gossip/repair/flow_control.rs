@@ -1,5 +1,5 @@
-//! Flow control of long repairs, such as a join. A truncated reply is continued by one more request, so the receiver sets
-//! the pace, and a slow receiver gets no more frames than a fast one.
+//! Flow control of long repairs, such as when a node joins. The sender truncates a long reply, and the receiver requests the
+//! rest. The receiver thus sets the pace, and a slow receiver gets no more frames than a fast one.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,15 +11,16 @@ use crate::replica::ReplicaId;
 /// The maximum frames in the reply to one digest page. The last frame of a truncated reply is marked `paused`.
 pub(crate) const REPLY_FRAMES_MAX: usize = 32;
 
-/// The last frame of a reply may overtake the others, so its receiver waits this long for the missing ones.
+/// How long the receiver waits for missing frames after the last frame of a reply, which may have overtaken them.
 const REORDERING_WAIT: Duration = Duration::from_millis(2);
 
-/// The receiver's side: decides which truncated replies to continue.
+/// The receiving side of repair flow control. Decides for which truncated replies to request the rest.
 #[derive(Debug, Default)]
 pub(crate) struct RepairContinuations {
-    /// The number of frames that brought new versions since the last continuation.
+    /// The number of frames that brought new versions since the rest of a truncated reply was last requested.
     useful_frame_count: usize,
-    /// The sender of the last truncated reply, the log in which it ended, and the end of the wait for its frames.
+    /// The last truncated reply: its sender, the log at which it was cut off, and the deadline for its remaining frames to
+    /// arrive.
     truncated_reply: Option<(OriginIndex, ReplicaId, Duration)>,
     has_requested_continuation: bool,
 }
@@ -30,7 +31,7 @@ impl RepairContinuations {
         self.useful_frame_count += 1;
     }
 
-    /// Records that a frame with new versions from `peer` ended a truncated reply in `log`.
+    /// Records that `peer` truncated a reply in `log`. Called when the last frame of the reply contains new versions.
     pub(crate) fn record_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
         self.truncated_reply = Some((peer, log, now + REORDERING_WAIT));
     }
@@ -40,8 +41,9 @@ impl RepairContinuations {
         self.truncated_reply.as_ref().map(|(.., at)| *at)
     }
 
-    /// Returns the peer and the log of a truncated reply to continue, once it has arrived and if most of it was new. Of several
-    /// replies with the same rows, only one is therefore continued.
+    /// Returns the peer and the log for which to request the rest of a truncated reply. The reply must have arrived, and most
+    /// of its frames must have contained new versions. If several peers send the same rows, only one of their replies is
+    /// therefore continued.
     pub(crate) fn take_reply_to_continue(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
         let is_complete = self.useful_frame_count >= REPLY_FRAMES_MAX;
         let (peer, log, _) = self
@@ -54,7 +56,7 @@ impl RepairContinuations {
         Some((peer, log))
     }
 
-    /// Returns whether a reply was continued since the last call, or is about to be.
+    /// Returns whether the rest of a truncated reply was requested since the last call, or is about to be requested.
     pub(crate) fn take_continuation_requested_flag(&mut self) -> bool {
         std::mem::take(&mut self.has_requested_continuation) || self.truncated_reply.is_some()
     }

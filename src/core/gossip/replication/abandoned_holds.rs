@@ -1,7 +1,8 @@
 //! Refunds the holds of dead replicas, whose requests will never be settled (docs/internals/protocol.md, §17).
 //!
-//! Each node raises the refunds of such a replica to its holds. If the replica was only partitioned, its own refunds merge with
-//! those by maximum, so no hold is refunded twice, and its costs still count.
+//! Each node raises the dead replica's refund count to match its hold count. If the replica was only partitioned, the refunds
+//! that it records itself are merged by maximum. No hold is therefore refunded twice, and the replica's final costs still
+//! count.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 
-/// The delay before holds are refunded. Their node may only have stalled, or be unknown to a node that has just started.
+/// The delay before the holds of a dead replica are refunded. The replica may only have stalled, or this node may have just
+/// started and not discovered it yet.
 const HOLD_REFUND_DELAY: Duration = Duration::from_secs(10);
 /// The table slots scanned per tick. A table of a million rows takes six seconds.
 const SCANNED_SLOTS_PER_TICK: u32 = 1 << 14;

@@ -84,18 +84,20 @@ impl Replication {
         outcome
     }
 
-    /// Applies a newly decided share to the existing rows of the windows that begin at `start`, and notifies the peers that
-    /// were told that this node has no tokens.
+    /// Applies a newly decided share of tokens to the existing rows of the windows that begin at `start`. Also notifies the
+    /// peers whose token requests this node answered with "no tokens".
     pub fn reassess(&mut self, start: UnixMillis) {
         let (transfers, known) = self.borrow_transfers();
         transfers.apply_decided_share(known, start);
     }
 
-    /// Takes over the rows of `replicas`, whose handoffs this replica has completed, and may spend their unused tokens.
+    /// Takes over the rows of the departed `replicas` after their handoffs are complete, so that this replica can spend their
+    /// unused tokens.
     ///
-    /// [`ShareTable::replace`] may be called with their memberships before or after this. A new row starts with this replica's
-    /// own share. Inherited tokens are added only by replication, which knows what the other replicas consumed. Rows that are
-    /// waiting for tokens are updated immediately, and the others when they run low.
+    /// [`ShareTable::replace`] may be called with the memberships of `replicas` before or after this method. A new row starts
+    /// with this replica's own share. Only replication adds inherited tokens, because it knows how many tokens the departed
+    /// replicas consumed. Rows that are waiting for tokens are updated immediately. Other rows are updated when they run low on
+    /// tokens.
     pub fn inherit(&mut self, replicas: &[ReplicaId]) {
         let (transfers, known) = self.borrow_transfers();
         transfers.inherit_rows_of(known, replicas);
@@ -108,7 +110,7 @@ impl Replication {
     }
 }
 
-/// The log state that handoffs depend on.
+/// Exposes the state of the version logs to token handoffs.
 impl LogProgress for Replication {
     fn held(&self, log: &ReplicaId) -> u64 {
         Replication::held(self, log)

@@ -48,7 +48,7 @@ impl Replication {
         self.has_unfinished_work = true;
     }
 
-    /// Requests the tokens that requests lacked, and the leases that they are waiting for.
+    /// Asks peers for the tokens and leases that client requests need.
     pub(super) fn request_tokens_and_leases(&mut self, now: Now) {
         for _ in 0..QUOTA_REQUESTS_PER_CALL_MAX {
             let Some(row) = self.counters.waiting().take_demand_change() else {
@@ -174,8 +174,8 @@ impl Replication {
         }
     }
 
-    /// Queues the held-back row of the previous sliding window once the client has used half of its limit. Until then, neither
-    /// row can affect a decision.
+    /// Queues the held-back row of the previous sliding window once the client has used half of its limit. Below half, neither
+    /// the previous nor the current window's row can affect a rate limit decision.
     pub(super) fn queue_previous_window_row(&mut self, view: &RowView, now: Now) {
         let Some(limit) = view.limit.filter(|_| view.slides()) else {
             return;

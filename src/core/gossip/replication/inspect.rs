@@ -43,8 +43,8 @@ impl Replication {
         !self.restored_rows.is_empty()
     }
 
-    /// Returns whether requests may be decided by the known counts of peers. It is false after a stall of this node, until it
-    /// hears from a peer again.
+    /// Returns whether the known peer counts are recent enough for rate limit decisions. After this node stalls, it returns
+    /// false until a frame from a peer arrives.
     #[must_use]
     pub fn is_in_touch(&self) -> bool {
         self.leases.are_usable()
@@ -105,8 +105,8 @@ impl Replication {
         self.view().counts(row)
     }
 
-    /// Returns the tokens of `row` that each replica is known to have granted in bounded mode. They are part of the grantor's
-    /// count, but are admitted hits only once they are in another replica's count.
+    /// Returns the tokens of `row` that each replica is known to have granted in bounded mode. Granted tokens are included in
+    /// the grantor's count. They represent admitted hits only once they also appear in another replica's count.
     #[must_use]
     pub fn granted(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         self.view().granted_tokens_by_replica(row)
@@ -162,7 +162,7 @@ impl Replication {
         self.leases.arbiter_change_count()
     }
 
-    /// Returns this replica's claim on each log, the local log first.
+    /// Returns how much of each version log this replica holds, the local log first.
     #[must_use]
     pub fn claims(&self) -> Vec<LogClaim> {
         self.view().log_claims()

@@ -15,7 +15,7 @@ impl Replication {
         let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
         };
-        // A node gives up its implicit lease by storing an explicit one, which needs a row.
+        // To give up its implicit lease, a node must store an explicit lease, so the row must exist.
         for (key, message) in &frame.messages {
             if message.is_recall() && self.is_active_window(key, now) {
                 self.find_or_insert_row(key, now);
@@ -83,7 +83,7 @@ impl Replication {
         Ok(sender.filter(|sender| self.origins.get(*sender).is_some_and(Origin::is_live)))
     }
 
-    /// Returns whether requests can count in the window of `key` now or soon.
+    /// Returns whether the window of `key` is current or starts soon, so that requests can be counted in it.
     fn is_active_window(&self, key: &RowKey, now: Now) -> bool {
         key.window.start <= now.wall.plus(self.config.max_clock_skew)
             && now.wall < self.counters.until(key.rule, key.window)

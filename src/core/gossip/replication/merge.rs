@@ -70,10 +70,11 @@ impl Replication {
         is_new && has_room
     }
 
-    /// Returns whether a relay has a lower count than this node at the newest position of a dead owner's row.
+    /// Returns whether this node has a higher count for a dead replica than the relayed `row`, although `row` is at the newest
+    /// known log version.
     ///
-    /// Relays send their current count at old positions, so the higher count may stem from a version that no claim covers. If
-    /// the relay that sent it has died too, only this node can pass it on.
+    /// Relaying peers send their current count at old versions, so the higher count may come from a version that no node has
+    /// confirmed. If the peer that relayed the higher count has died too, only this node can pass that count on.
     fn exceeds_relayed_count(&self, log: OriginIndex, row: &DeltaRow, merged: PendingRow) -> bool {
         if merged.count_owner != log || self.origins.get(log).is_some_and(Origin::is_live) {
             return false;
@@ -196,8 +197,8 @@ impl Replication {
         }
     }
 
-    /// Records a count that rose without a position in `log`. It is adopted when the log's owner dies, or when there are too
-    /// many such counts.
+    /// Records a count that increased without a new entry in `log`. This node adds the count to its own log when the owner of
+    /// `log` dies, or when there are too many such counts.
     pub(super) fn add_unlogged_row(&mut self, log: OriginIndex, pending: PendingRow) {
         if !self.logs.get_mut(log).add_unlogged_row(pending) {
             self.inherit_unconfirmed_rows(log);
@@ -220,8 +221,8 @@ impl Replication {
         self.push_queue.enqueue_inherited_rows(adopted);
     }
 
-    /// Handles the death of a replica. Its rows remain. Those that no claim covers are added to the local log, because their
-    /// owner can no longer repair them.
+    /// Handles the death of a replica. Its rows are kept. Rows outside the confirmed part of its log are added to the local
+    /// log, because the dead replica can no longer resend them.
     pub(super) fn handle_replica_death(&mut self, index: OriginIndex) {
         self.logs.handle_replica_death(index);
         self.inherit_unconfirmed_rows(index);

@@ -202,9 +202,11 @@ impl Replication {
         Ok(())
     }
 
-    /// Handles one iteration of the gossip thread, after it has read its socket (completely if `is_drained`). Call it in every
-    /// iteration or never. It renews the heartbeat that lets requests use the known counts. After a stall, requests wait until
-    /// a peer has been heard from again. Returns the events to log.
+    /// Handles one iteration of the gossip thread, after the thread has read its socket. `is_drained` is true if the socket was
+    /// read completely. Returns the events to log.
+    ///
+    /// Call this method in every iteration or never. It renews the heartbeat that lets requests use the known counts. After a
+    /// stall, requests wait until a frame from a peer arrives.
     pub fn handle_turn(&mut self, is_drained: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
         let mut turn = self.clock_monitor.poll(self.config.grace, now);
@@ -317,7 +319,8 @@ impl Replication {
         leases.set_peer_support(known, support);
     }
 
-    /// As [`Replication::set_frame_version`], but the nodes that understand leases use them even if others do not.
+    /// Like [`Replication::set_frame_version`], but also enables leases among the nodes that support them, even if other nodes
+    /// do not.
     pub fn set_frame_versions(&mut self, view: &ClusterView) {
         self.outbox.set_frame_version(view.frame_version);
         self.transfers.set_peer_support(self.outbox.supports_transfers());
@@ -333,8 +336,8 @@ impl Replication {
         leases.set_peer_support(known, support);
     }
 
-    /// Enables burst protection for requests that wait up to `wait_max` for a lease ([`crate::decide::Admission`]). With zero,
-    /// the initial value, the replicated counts alone decide.
+    /// Enables burst protection: a request waits up to `wait_max` for a lease ([`crate::decide::Admission`]). If `wait_max` is
+    /// zero, which is the initial value, decisions use only the replicated counts.
     pub fn set_confirmation_patience(&mut self, wait_max: Duration) {
         let (leases, known) = self.borrow_leases();
         leases.set_request_wait_max(known, wait_max);

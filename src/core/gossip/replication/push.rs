@@ -20,8 +20,9 @@ use crate::table::{RowRef, RowView};
 const LOGS_PER_DIGEST_MAX: usize = 400;
 
 impl Replication {
-    /// Pushes all counts that are not held back, and lists the newest logs that have rows. A peer that holds these versions has
-    /// the reported counts that this node has now. Returns `None` while some counts are in no log yet.
+    /// Pushes all counts that are not held back, and returns a digest of the newest logs that have rows. A peer that holds the
+    /// versions in the digest has the same reported counts as this node has now. Returns `None` while some counts have not been
+    /// appended to a log.
     #[doc(hidden)]
     pub fn push_all_counts(&mut self, now: Now) -> Option<Digest> {
         self.process_changed_rows(now);
@@ -74,7 +75,7 @@ impl Replication {
         let newest = self.logs.get(LOCAL).confirmed_version();
         if newest > after {
             let interval = Interval { after, to: newest };
-            // The outbox drops and counts the one excess frame. Peers get the rest by repair.
+            // Build one frame more than fits, so that the outbox counts the overflow. Peers get the dropped rows by repair.
             let max = self.outbox.free_capacity() + 1;
             for SizedDelta { delta, .. } in self.build_deltas(LOCAL, interval, max) {
                 self.outbox.push_delta(delta, to, now);
@@ -104,9 +105,9 @@ impl Replication {
         }
     }
 
-    /// Releases the holds, the costs and the refunds of a client together, in that order. A peer that had only the refund of a
-    /// response would grant its hits again, and one that had only the cost would count it twice. Rows without new hits are
-    /// included, because their last frame may be lost or late.
+    /// Appends a client's rows of holds, costs and refunds to the local log together, in that order. A peer that received a
+    /// refund without the final cost would grant those hits again. A peer that received the cost without the refund would count
+    /// the request twice. Rows without new hits are included, because their last frame may be lost or late.
     fn publish_settlements(&mut self, [holds, costs, refunds]: [RowKey; 3]) {
         // Requests write the rows in the opposite order, so no refund is read without its cost.
         let rows = [refunds, costs, holds].map(|key| {

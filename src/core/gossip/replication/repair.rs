@@ -71,7 +71,7 @@ impl Replication {
         let mut is_truncated = false;
         for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
             let composed = self.build_deltas(log, gap, REPLY_FRAMES_MAX - frames.len());
-            // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
+            // An empty delta at the start of a dead replica's log is useful only if the peer holds later versions of that log.
             let is_known = |origin: &Origin| origin.is_live() || digest::has_entry(digest, origin.id());
             let is_awaited = log == LOCAL || self.origins.get(log).is_some_and(is_known);
             let is_useful = |delta: &Delta| is_awaited || delta.interval.after > 0 || !delta.rows.is_empty();
@@ -113,7 +113,8 @@ impl Replication {
             return self.request_acknowledgments(now);
         }
         let live = self.origins.live().map(|(index, _)| index);
-        // A node that batches pushes to every peer on every tick, and each push reveals the loss of the one before.
+        // While batching, this node pushes to every peer on every tick. Each push reveals whether the previous one was lost,
+        // so one digest is enough.
         let is_batching = self.counters.is_batching_leased_hits()
             && self.origins.fanout_covers_all_peers()
             && self.is_caught_up();
@@ -139,8 +140,8 @@ impl Replication {
         }
     }
 
-    /// Exchanges whole digests with the peers whose claims this node lacks, and then with `others`. A long digest goes
-    /// to one peer only.
+    /// Sends this node's whole digest, with a request for a reply, to peers that hold versions that this node lacks. Peers from
+    /// `others` fill any remaining places. A long digest goes to one peer only.
     fn request_catch_up(&mut self, others: Vec<OriginIndex>, now: Now) {
         let pages = with_reply_flag(self.digests.all_pages(&self.origins, &self.logs));
         let max = if pages.len() > self.config.digest_pages {
@@ -176,8 +177,8 @@ impl Replication {
         }
     }
 
-    /// Sends digests to a few of the peers that have just `joined`, so that a new node hears from a handful of nodes and not
-    /// from a whole large cluster at once. A node that is not contacted sends its own requests.
+    /// Sends digests to a few of the peers that have just `joined`. Only some nodes do so, so that a whole large cluster does
+    /// not contact a new node at once. A new node that is not contacted sends its own requests.
     pub(super) fn send_digests_to_joiners(&mut self, joined: Vec<OriginIndex>, now: Now) {
         let fanout = self.config.digest_fanout.max(1);
         let others = self.origins.peer_addrs().len() - joined.len();

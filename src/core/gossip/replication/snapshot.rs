@@ -11,9 +11,12 @@ use crate::gossip::rows::row::MergeResult;
 use crate::gossip::snapshot;
 
 impl Replication {
-    /// Exports the unexpired rows in `slots` table slots starting at `from`, with one element per replica that counted. Only
-    /// windows that are reported or at least `min_length` long are included; a sliding window expires when the next one ends. A
-    /// row without a subject was counted locally and never sent. Also returns the next slot, or `None` at the end of the table.
+    /// Exports the unexpired rows in `slots` table slots, starting at slot `from`. Also returns the next slot, or `None` at the
+    /// end of the table.
+    ///
+    /// The result has one element for each replica with a count in a row. An element without a `subject` was counted locally
+    /// and never sent. A window is included only if its usage is reported or it is at least `min_length` long. A sliding window
+    /// expires when the next window ends.
     #[must_use]
     pub fn kept_rows(
         &self,
@@ -43,7 +46,7 @@ impl Replication {
         };
         let Some(subject) = &row.subject else {
             self.counters.restore_own(found, row.count);
-            // The requests of the previous process have ended.
+            // The requests of the previous process have ended, so their holds are refunded.
             if row.key.rule.companion_row_kind() == Some(CompanionKind::HeldHits)
                 && let Some(refunds) =
                     self.find_or_insert_row(&row.key.companion(CompanionKind::Refunds), now)

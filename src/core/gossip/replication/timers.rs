@@ -61,8 +61,8 @@ impl Replication {
         self.next_tick_at = now.monotonic + pause;
     }
 
-    /// Adopts the unclaimed rows of dead replicas whose logs no relay has continued for a while. They come from late frames, or
-    /// from a partial repair whose relay has died too.
+    /// Adds the unconfirmed rows of a dead replica to the local log, once no peer has sent a delta of that replica's log for a
+    /// while. Such rows come from late frames, or from a partial repair whose sender has died too.
     fn inherit_orphaned_rows(&mut self, logs: &[OriginIndex], now: Now) {
         for &log in logs.iter().filter(|log| **log != LOCAL) {
             let is_live = self.origins.get(log).is_some_and(Origin::is_live);
@@ -85,8 +85,8 @@ impl Replication {
         }
     }
 
-    /// Queues the unsent hits of ended windows and of rows that may no longer be held back, and removes the rows whose grace
-    /// period is over.
+    /// Queues the unsent hits of ended windows, and of rows that no longer qualify to be held back. Also removes the rows whose
+    /// grace period is over.
     pub(super) fn sweep_ended_rows(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
@@ -104,7 +104,7 @@ impl Replication {
         for row in self.rows.take_expired(expired, is_retained, SWEEP_ROWS_MAX) {
             let view = self.counters.view(row);
             if let Some(view) = view.filter(|view| view.until > expired) {
-                // Its rule has begun to report usage.
+                // The row's rule has begun to report usage, so the row is kept longer.
                 self.rows.postpone_expiry(row, view.until);
                 continue;
             }

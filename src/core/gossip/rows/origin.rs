@@ -23,7 +23,8 @@ pub(crate) const LOCAL: OriginIndex = OriginIndex(0);
 /// A pseudo-index for the count that a row inherited after an eviction. No replica has this index.
 pub(crate) const EVICTED_COUNT_ORIGIN: OriginIndex = OriginIndex(u16::MAX);
 
-/// The maximum number of known replicas, including dead ones with live rows: 89 new pods a day under a yearly quota.
+/// The maximum number of known replicas, including dead replicas with unexpired rows. With a yearly quota, this allows 89 new
+/// pods per day.
 pub(crate) const ORIGINS_MAX: usize = 1 << 15;
 
 /// The part of [`ORIGINS_MAX`] that is reserved for live members: twice the largest cluster.
@@ -32,16 +33,16 @@ const ORIGINS_RESERVED_FOR_MEMBERS: usize = 2_048;
 /// A dead replica is part of every round of repair for this long. Its log rarely changes afterwards.
 const DEAD_REPLICA_REPAIR_PERIOD: Duration = Duration::from_secs(60);
 
-/// The maximum number of inactive replicas that one tick maintains.
+/// The maximum number of inactive (long dead) replicas that are checked per tick.
 const INACTIVE_REPLICA_CHECKS_PER_TICK: usize = 128;
 
-/// How long a dead replica without rows is remembered, so that a late frame finds it.
+/// How long a dead replica without rows stays in the registry, so that its late frames are still recognized.
 const DEAD_REPLICA_RETENTION: Duration = Duration::from_secs(60);
 
 /// A dead replica still counts as sharing the limit for this long, because it may only be slow.
 const DEAD_REPLICA_SHARE_RETENTION: Duration = Duration::from_secs(10);
 
-/// Two buckets of this length hold the clock offset samples.
+/// The length of one bucket of clock offset samples. Two buckets are kept.
 const CLOCK_SAMPLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The minimum interval between digests to one peer, except to continue a truncated reply. Without it, two nodes that each lack
@@ -213,8 +214,9 @@ pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
     vacant_indices: Vec<OriginIndex>,
-    /// This node, the live replicas and those that died within [`DEAD_REPLICA_REPAIR_PERIOD`], in the order of IDs. The work of a
-    /// tick is in proportion to these, however many replicas have died before.
+    /// The active replicas, ordered by ID: this node, the live replicas, and those that died within
+    /// [`DEAD_REPLICA_REPAIR_PERIOD`]. The work of a tick grows with this list, not with the number of replicas that died
+    /// earlier.
     active_replicas: Vec<OriginIndex>,
     /// The slot at which [`Origins::next_maintenance_batch`] continues.
     maintenance_cursor: usize,
@@ -286,9 +288,9 @@ impl Origins {
         diff
     }
 
-    /// Returns the live peers that rank first for this node by rendezvous hash (Thaler and Ravishankar 1998). The set is stable
-    /// while they live, so they hold the local log without gaps. Each node ranks its peers differently, so the pushes of all
-    /// nodes form a random graph.
+    /// Returns the addresses of the live peers that receive nonurgent pushes, chosen by rendezvous hashing (Thaler and
+    /// Ravishankar 1998). The set is stable while those peers are alive, so they receive the local log without gaps. Each node
+    /// ranks its peers differently, so the pushes of all nodes form a random graph.
     fn choose_push_addrs(&self) -> Arc<[SocketAddr]> {
         let me = &self.local_id().node;
         let ranked = self.live().filter_map(|(_, origin)| {

@@ -10,7 +10,8 @@ use crate::table::RowRef;
 
 /// One peer's count in a row, and the confirmed position of that count in the peer's log.
 ///
-/// The count and the peer index share a word: with a million keys and three nodes, each word of a row costs 16 MB.
+/// The count and the peer index are packed into one word to save memory. With a million keys and three nodes, each additional
+/// word would cost 16 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerRow {
     packed_count_and_origin: u64,
@@ -71,9 +72,9 @@ pub(crate) struct RowState {
     is_push_deferred: bool,
     /// The time until which the row counts: the end of its window, or of the next one for sliding windows.
     window_end: UnixMillis,
-    /// The row's newest version in the local log; 0 if it was never released.
+    /// The row's newest version in the local log; 0 if the row was never appended to the log.
     local_version: Version,
-    /// The peers' counts, sorted by origin: a long window can have those of thousands of former replicas.
+    /// The peers' counts, sorted by replica index. A row of a long window can have counts from thousands of former replicas.
     peers: SmallVec<[PeerRow; 2]>,
 }
 
@@ -105,7 +106,7 @@ impl RowState {
         self.window_end
     }
 
-    /// Returns the row's newest version in the local log, or 0 if it was never released.
+    /// Returns the row's newest version in the local log, or 0 if the row was never appended to the log.
     pub(crate) fn local_version(&self) -> Version {
         self.local_version
     }
@@ -214,7 +215,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Repeated, late or relayed, counts leave what the textbook's counter would hold: docs/internals/adr/0020.
+        /// Merging duplicate, late or relayed counts gives the same result as a standard G-Counter (docs/internals/adr/0020).
         #[test]
         fn what_peers_say_merges_as_a_grow_only_counter_does(told in vec((1..6_u16, 1..1_u64 << 40), 1..60)) {
             let mut row = RowState::default();

@@ -107,8 +107,8 @@ impl RowStore {
         }
     }
 
-    /// Counts a removed row of a window, and purges vacant slots once there are many. Otherwise short-lived rows would stay
-    /// listed for the whole length of a long window.
+    /// Records that a row of the window ending at `window_end` was removed, and purges the window's vacant slots once there are
+    /// many. Without the purge, the slots of short-lived rows would stay listed until a long window ends.
     fn record_vacant_slot(&mut self, window_end: UnixMillis) {
         let Some(rows) = self.windows.get_mut(&window_end) else {
             return;
@@ -117,7 +117,8 @@ impl RowStore {
         if rows.vacant_slot_count < VACANT_SLOTS_MAX.max(rows.slots.len() / 2) {
             return;
         }
-        // All rows of an ended window are processed again, because late rows are added and removed there too.
+        // The purge reorders the slots, so an ended window is processed again from the start. Late rows can still be added to
+        // and removed from an ended window.
         (rows.vacant_slot_count, rows.visited_slot_count) = (0, 0);
         let mut slots = std::mem::take(&mut rows.slots);
         slots.sort_unstable();

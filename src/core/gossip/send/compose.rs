@@ -26,7 +26,7 @@ pub(crate) struct DeltaBuilder<'a> {
     log_owner: OriginIndex,
     log_owner_id: &'a ReplicaId,
     log: &'a ReplicaLog,
-    /// The bytes available for the rows of a delta, and the bytes of its header.
+    /// The bytes available for the rows of a delta.
     row_bytes_max: usize,
     header_bytes: usize,
     /// The remaining range, `(after, to]`.
@@ -64,8 +64,8 @@ impl<'a> DeltaBuilder<'a> {
 
     /// Returns `interval` as at most `max` deltas, each of which fits in a frame.
     ///
-    /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted. The
-    /// position of an evicted row is empty.
+    /// A row that has moved to a later version is also sent at its old version, until the log is compacted. No row is sent for
+    /// the version of an evicted row.
     pub(crate) fn build(mut self, interval: Interval, max: usize) -> Vec<SizedDelta> {
         (self.after_version, self.to_version) = (interval.after, interval.to);
         self.add_entries(max);

@@ -18,7 +18,8 @@ use crate::replica::ReplicaId;
 
 /// The maximum number of queued frames: a push of 1.6 million rows. Further frames are dropped, and repaired later.
 const QUEUED_FRAMES_MAX: usize = 1 << 15;
-/// No digest or repair is queued above this length. Both are repeated anyway, and would delay lease messages.
+/// The queue length above which digests and repairs are not queued. They would delay lease messages, and are repeated later
+/// anyway.
 const REPAIR_QUEUE_LEN_MAX: usize = 1 << 12;
 
 /// One datagram to send: the same frame to every address in `to`.
@@ -182,8 +183,8 @@ impl Outbox {
         }
     }
 
-    /// Sends lease messages in as few frames as possible. The first carries the timestamps, unless `probe` needs a padded
-    /// frame, which the path may drop.
+    /// Sends lease messages in as few frames as possible. The first frame carries the probe and echo timestamps. A padded
+    /// `probe` is sent in a separate frame, because the network may drop large datagrams.
     pub(crate) fn send_leases(&mut self, batch: LeaseBatch, probe: Option<u64>, to: SocketAddr, now: Now) {
         let room = self.body_bytes_max.saturating_sub(LEASE_HEADER_BYTES_MAX);
         let to: Arc<[_]> = Arc::from([to]);

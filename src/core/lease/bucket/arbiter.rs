@@ -33,8 +33,9 @@ impl PoolLedger {
         }
     }
 
-    /// Returns whether the level must be pushed to peers immediately, and records the push. That is the case if the refill
-    /// takes longer than `timeout`, and the level has fallen significantly or determines the peers' `Retry-After`.
+    /// Returns whether the bucket's level must be pushed to peers immediately, and if so records the push. A push is due only
+    /// if refilling the bucket takes longer than `timeout`. In addition, the level must have fallen significantly, or be so low
+    /// that it determines the `Retry-After` that peers send.
     pub(crate) fn take_level_push_due(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
         let is_empty = level.wait_time(shape, 1) > REPLICATED_REFILL_TIME_MIN;

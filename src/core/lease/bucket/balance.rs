@@ -11,15 +11,17 @@ use weir_rules::UnixMillis;
 use crate::lease::window::size;
 use crate::table::register::BucketLevel;
 
-/// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
-/// key for at least as long.
+/// A bucket's level is replicated only if refilling the bucket takes longer than this. The value is the shortest possible
+/// `Retry-After`. Arbiters remember a key for at least this long.
 pub(crate) const REPLICATED_REFILL_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// The tolerance for threads that read the clock at slightly different times. A clock further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
-/// Queued requests may use up to this many milliseconds of refill that overflows a full bucket, because timers fire late.
+/// The milliseconds of refill beyond a full bucket that queued requests may still use. This compensates for timers that fire
+/// late.
 const LATE_TIMER_GRACE_MS: i128 = 50;
-/// The maximum debt of a bucket as refill time: 31 days, which a register can record. At least one burst is allowed.
+/// The maximum debt of a bucket, in milliseconds of refill: 31 days, which fits in the replicated register. A debt of one burst
+/// is always allowed.
 const DEBT_MILLIS_MAX: i128 = 31 * 86_400_000;
 
 /// The parameters of a token bucket or a concurrency limit.
@@ -57,7 +59,8 @@ impl PoolShape {
         self.units_to_refill_time(self.tokens_to_units(tokens))
     }
 
-    /// Returns the tokens that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
+    /// Returns the maximum number of spent tokens that a node may leave unreported to its arbiter. The arbiter may leave the
+    /// same number unreplicated. Each is an eighth of the burst.
     pub(crate) fn unreported_tokens_max(self) -> u64 {
         (self.capacity / 8).max(1)
     }
@@ -93,9 +96,10 @@ impl PoolShape {
 /// The state of a token bucket, stored as its deficit. The default is a full bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Balance {
-    /// The deficit from final costs, in units. Negative while queued requests have yet to take tokens refilled for them.
+    /// The amount missing from a full bucket because of final costs, in balance units. It is negative if tokens were refilled
+    /// for queued requests that have not taken them yet.
     deficit: i128,
-    /// The units of the open holds that the refill has not covered yet.
+    /// The balance units that are held for requests in flight, minus the part that the refill has already replaced.
     held_units: i128,
     refilled_at: UnixMillis,
     /// The replicated level as it was last read or written.
@@ -120,7 +124,7 @@ impl Balance {
         }
     }
 
-    /// Like [`Balance::refill`], for a time that may precede the last one by any amount.
+    /// Like [`Balance::refill`], but adds no tokens if `then` is before the last refill, however long before.
     pub(crate) fn refill_until(&mut self, shape: PoolShape, queued: u64, then: UnixMillis) {
         self.refill(shape, queued, then.max(self.refilled_at));
     }
@@ -136,7 +140,8 @@ impl Balance {
         self.add_deficit(shape, unpaid);
     }
 
-    /// Refunds all holds except for `open` tokens. A hold that the refill has covered returns nothing, or the burst would grow.
+    /// Refunds all held tokens except for `open` tokens. Held tokens that the refill has already replaced are not refunded,
+    /// because the bucket would then exceed its burst.
     pub(crate) fn cap_held_tokens(&mut self, shape: PoolShape, open: u64) {
         self.held_units = self.held_units.min(shape.tokens_to_units(open));
     }
@@ -170,7 +175,8 @@ impl Balance {
         }
     }
 
-    /// Lowers the level to that of a holder whose bucket is full in `nanos`, ignoring the holder's `uncharged` tokens.
+    /// Lowers the level to the one that a lease holder reported. The holder's bucket will be full in `nanos` nanoseconds. The
+    /// holder's `uncharged` tokens are excluded from its deficit.
     pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
         let missing = shape.units_in_nanos(nanos) - shape.tokens_to_units(uncharged);
         // The holder may not know of an epoch that has just begun.
@@ -180,7 +186,8 @@ impl Balance {
         }
     }
 
-    /// Replaces the deficit and the holds with the arbiter's, each given as its refill time in nanoseconds.
+    /// Replaces the deficit (`missing`) and the holds (`held`) with the arbiter's values. Each is given as the nanoseconds
+    /// needed to refill it.
     pub(crate) fn replace(&mut self, shape: PoolShape, [missing, held]: [u64; 2], now: UnixMillis) {
         (self.deficit, self.held_units, self.refilled_at) =
             (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
@@ -193,9 +200,10 @@ impl Balance {
             .map(|units| shape.units_to_refill_nanos(units))
     }
 
-    /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
+    /// Converts the balance from shape `from` to shape `to`, keeping the number of missing tokens. A smaller burst can empty
+    /// the bucket, but causes no debt.
     pub(crate) fn resize(&mut self, from: PoolShape, to: PoolShape) {
-        // At most 76 and 35 bits.
+        // The product fits in an `i128`: its factors have at most 76 and 35 bits.
         let convert =
             |units: i128| units * i128::from(to.period_millis) / i128::from(from.period_millis.max(1));
         let missing = convert(self.deficit.max(0));
@@ -294,8 +302,8 @@ mod tests {
             prop_assert_eq!(full_at_after_merging(&Vec::from_iter(levels.iter().map(level))), UnixMillis(latest));
         }
 
-        /// The reference is a plain bucket that charges each request at its admission: its final cost for the upper bound, and its
-        /// whole hold for the lower one.
+        /// Compares the balance with two plain buckets that charge each request at admission. One charges the final cost, and
+        /// gives the upper bound of the available tokens. The other charges the whole hold, and gives the lower bound.
         #[test]
         fn the_room_is_between_that_of_the_final_costs_and_that_of_the_holds(
             requests in proptest::collection::vec((0..3_000_u64, 1..6_u64, 0..30_000_u64, any::<bool>()), 1..60),

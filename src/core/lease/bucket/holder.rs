@@ -43,8 +43,8 @@ impl Pool {
         }
     }
 
-    /// Changes the shape of an unshared bucket. If this pool does not own the level, it is read from the register in shape
-    /// `from`.
+    /// Changes the shape of an unshared bucket to `to`. If this pool does not have the authoritative level, the level is first
+    /// read from the replicated register and interpreted with shape `from`.
     pub(crate) fn convert_shape(
         &mut self,
         registers: Registers<'_>,
@@ -64,12 +64,13 @@ impl Pool {
         registers.save_balance(&mut self.balance, self.shape, Duration::ZERO, now);
     }
 
-    /// Returns whether the bucket has `cost` tokens apart from its holds.
+    /// Returns whether the bucket would have `cost` tokens available if no tokens were held.
     pub(crate) fn fits_without_holds(&self, cost: u64) -> bool {
         self.balance.without_holds().available_tokens(self.shape) >= cost
     }
 
-    /// Records the time of the costs in the next report, so that the arbiter does not count them as refilled.
+    /// Records `now` as the time at which tokens were last spent. The next report includes this time, so that the arbiter does
+    /// not treat those tokens as already refilled.
     pub(crate) fn record_spend_time(&mut self, now: UnixMillis) {
         self.last_spent_at = self.last_spent_at.max(now);
     }

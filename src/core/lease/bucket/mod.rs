@@ -1,7 +1,7 @@
 //! Token buckets. Their lease protocol is in `lease::pool`.
 //!
 //! - `balance`: the level and its refill.
-//! - `holder`, `arbiter`: the level of a pool and of its ledger, and their registers.
+//! - `holder`, `arbiter`: how a lease holder and an arbiter load and save the replicated level.
 //! - `shape`: the size of a rule's bucket for each client, and the transfer of levels when the rule changes.
 
 mod arbiter;

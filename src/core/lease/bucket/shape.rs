@@ -29,10 +29,11 @@ pub(crate) struct Bucket {
     pub(crate) family_id: Option<RuleId>,
 }
 
-/// A snapshot of the shapes of all buckets, including per-client runtime limits.
+/// A snapshot of the shapes (burst and rate) of all buckets, including per-client runtime limits.
 ///
-/// A register gives a number of tokens only together with a rate. Nodes apply a change at different times, so only the arbiter
-/// of a key converts its register. It interprets the register with these shapes, regardless of what the holders report.
+/// A bucket's replicated register stores a time, so converting it to tokens requires the rate. Nodes apply a rate change at
+/// different times, so only the arbiter of a key converts the key's register. The arbiter uses the shapes in this snapshot,
+/// regardless of the shapes that lease holders report.
 #[derive(Default)]
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
@@ -94,8 +95,8 @@ impl BucketShapes {
         self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
-    /// Converts the levels of the buckets whose shape differs from `old`, if this node `arbitrates` them or they are not
-    /// shared.
+    /// Converts the levels of the buckets whose shape has changed since `old`. A shared bucket is converted only if this node
+    /// `arbitrates` its key.
     pub(crate) fn convert_reshaped_bucket_levels(
         &self,
         old: &Self,
@@ -125,7 +126,8 @@ impl BucketShapes {
                     convert_level((registers, from), (registers, to), true, now);
                 }
             } else if has_same_rule && registers.bucket_level(now).full_at > now {
-                // Only the client's limit has changed. Its next request may find no pool that knows the old shape.
+                // Only the client's limit has changed. Convert now, because a pool with the old shape may no longer exist at
+                // the client's next request.
                 let convert = |pool: &mut Pool, _| pool.convert_shape(registers, [from, to], now);
                 counters.pools().with_pool(key, Some((from, now)), convert);
             }
@@ -150,15 +152,15 @@ impl Bucket {
         keys
     }
 
-    /// Takes over the levels of `previous`, the same bucket before its rule changed. If the ID changed, every node copies them.
-    /// Otherwise the arbiters convert the levels of a shared bucket.
+    /// Takes over the levels of `previous`, which is this bucket before its rule changed. If the bucket ID changed, every node
+    /// copies the levels. If the ID is the same and the bucket is shared, the conversion is left to the arbiters.
     pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
         if previous.id != self.id {
             counters.pools().save_bucket_levels(previous, counters, now);
         } else if previous.shape == self.shape || self.is_shared_with_peers(counters) {
             return;
         }
-        // The levels that remain from an earlier use of this ID are times at a rate that no longer applies.
+        // Levels left from an earlier use of this ID are obsolete, because they are stored as refill times at an old rate.
         let is_obsolete =
             previous.id == self.id || counters.pools().record_bucket_id_change(previous.id, self.id);
         let mut keys = previous.saved_keys(counters);
@@ -178,7 +180,8 @@ impl Bucket {
                     .pools()
                     .with_pool(pool, None, |pool, _| pool.reset_held_lease());
             } else if previous.id != self.id {
-                // Without an arbiter, a later limit of the client converts only its pool.
+                // An unshared bucket has no arbiter. Load the level into the pool now, because a later change of the client's
+                // limit converts only the pool.
                 let (registers, shape) = to;
                 counters.pools().with_pool(pool, Some((shape, now)), |pool, _| {
                     pool.advance_to(shape, now);
@@ -189,8 +192,10 @@ impl Bucket {
     }
 }
 
-/// Copies the deficit of the bucket in `source` to the one in `target`. Under a new ID, nodes that changed earlier may already
-/// have used the target, so its level only falls, unless it `is_obsolete` or has missed an epoch.
+/// Copies a bucket's deficit from the `source` registers to the `target` registers.
+///
+/// Nodes that applied the rule change earlier may already have spent tokens from the target, so the target's level is normally
+/// only lowered. The level is overwritten if it `is_obsolete`, or if the source has a newer epoch.
 fn convert_level(
     (source, from): (Registers<'_>, PoolShape),
     (target, to): (Registers<'_>, PoolShape),

@@ -1,11 +1,11 @@
 //! The choice of the arbiter of each key. Pure.
 //!
-//! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates its keys. When an arbiter is suspected,
-//! declared dead or replaced, only its own keys move, and always to the same node. Nodes learn of these events at different
-//! times, so any other move would give a key two arbiters meanwhile.
+//! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates the group's keys. When an arbiter is
+//! suspected, declared dead or replaced, only that arbiter's keys move, and always to the same node. Nodes learn of these
+//! events at different times, so moving any other key would temporarily give that key two arbiters.
 //!
-//! A change of the number of groups does move keys between running arbiters. Nodes therefore state their [`ArbiterLayout`], and all use
-//! the greatest one, which changes on every node with the same announcement.
+//! Changing the number of groups does move keys between running arbiters. Each node therefore announces its [`ArbiterLayout`],
+//! and all nodes use the greatest announced layout. A single announcement thus changes the layout on every node.
 
 use siphasher::sip::SipHasher13;
 use weir_rules::KeyHash;
@@ -13,8 +13,8 @@ use weir_rules::KeyHash;
 use crate::gossip::codec::ArbiterLayout;
 use crate::gossip::log::version_log::OriginIndex;
 
-/// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
-/// does little more per key than every node does to merge its count: docs/internals/adr/0024.
+/// The number of nodes per arbiter in a cluster. Having few arbiters lets a node batch its lease requests into fewer datagrams.
+/// Arbitrating a key costs little more than merging its counts, which every node does anyway. See docs/internals/adr/0024.
 const NODES_PER_ARBITER: usize = 16;
 
 /// A node that can be chosen as an arbiter, because it is not suspected of having failed.
@@ -40,8 +40,8 @@ pub(crate) fn layout_for_cluster_size(nodes: usize, has_legacy: bool) -> Arbiter
     ArbiterLayout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
 }
 
-/// Returns the layout to use, given the `local` one and those that peers have `announced`. Version 0.3.0 uses only its own
-/// member list, so a node with such a peer does the same.
+/// Returns the arbiter layout to use, given the `local` layout and the layouts that peers have `announced`. Version 0.3.0
+/// derives the layout from its own member list only. If any peer runs that version, this node does the same.
 pub(crate) fn common_layout(
     local: ArbiterLayout,
     announced: impl Iterator<Item = ArbiterLayout>,
@@ -95,8 +95,8 @@ impl Arbiters {
     }
 }
 
-/// Returns the group of `hash` by jump consistent hashing (Lamping and Veach, 2014), in integers. A further group takes an
-/// equal part from each of the others.
+/// Maps `hash` to one of `groups` groups by jump consistent hashing (Lamping and Veach, 2014), using integer arithmetic. Adding
+/// a group moves an equal fraction of the hashes from each existing group.
 fn jump_hash_group(mut hash: u64, groups: usize) -> usize {
     let (mut group, mut next) = (0, 0_u64);
     while next < groups as u64 {

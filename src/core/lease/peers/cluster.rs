@@ -7,9 +7,10 @@ use crate::gossip::log::version_log::OriginIndex;
 /// The cluster as the arbiter sees it.
 #[derive(Clone, Copy)]
 pub(crate) struct Cluster<'a> {
-    /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
+    /// The nodes that answer probes, including the arbiter, in ascending order. The arbiter disregards the unused leases of all
+    /// other nodes.
     pub(crate) reachable_nodes: &'a [OriginIndex],
-    /// The reachable nodes that answer late. No request waits for them, so their unused leases are written off too.
+    /// The reachable nodes that answer late. No request waits for these nodes, so the arbiter disregards their unused leases.
     pub(crate) lagging_nodes: &'a [OriginIndex],
     /// The cluster size that implicit leases are computed from, including unreachable nodes.
     pub(crate) node_count: u64,

@@ -1,4 +1,5 @@
-//! The path to one peer: round-trip time, reachability and datagram size as probes measure them, and the peer's condition. Pure.
+//! The state of the link to one peer: the peer's announced health, and the round-trip time, reachability and datagram size that
+//! probes measure. Pure.
 
 use std::time::Duration;
 
@@ -15,11 +16,14 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 const RETRY_MARGIN: Duration = Duration::from_millis(10);
 /// A silent peer is probed this many times within its timeout, so packet loss does not make it a suspect.
 const PROBES_PER_TIMEOUT: u32 = 8;
-/// The minimum number of unanswered probes before a peer is suspected, since this node may be the one that stalled.
+/// The minimum number of unanswered probes before a peer is suspected. Elapsed time alone is not enough, because this node may
+/// have stalled.
 const UNANSWERED_PROBES_BEFORE_SUSPICION: u32 = 5;
-/// The consecutive losses of full-size probes that are tolerated. At 20% packet loss, they occur once in 400 times.
+/// The number of consecutive lost full-size probes that is tolerated. At 20% packet loss, such a run has a probability of 1 in
+/// 400.
 const LARGE_PROBE_LOSSES_MAX: u32 = 6;
-/// The maximum reordering of frames. A timestamp further behind the newest comes from a clock that was set back.
+/// The maximum delay by which frames are assumed to be reordered. If a frame's timestamp is further behind the newest one, the
+/// peer's clock was set back.
 const FRAME_REORDERING_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the retransmission interval of a lease request. A request that needs a recall takes two round trips.
@@ -27,7 +31,7 @@ pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
     2 * round_trip + RETRY_MARGIN
 }
 
-/// The measured state of the network path to one peer, and the condition that the peer has announced.
+/// The measured state of the network path to one peer, and the health that the peer has announced.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Link {
     round_trip: Option<Duration>,
@@ -41,9 +45,10 @@ pub(crate) struct Link {
     peer_health: NodeHealth,
     layout: ArbiterLayout,
     peer_health_announced_at: UnixMillis,
-    /// Whether the peer is an older version whose frames carry no condition.
+    /// Whether the peer runs an older version, whose frames do not carry its health.
     is_legacy_peer: bool,
-    /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
+    /// The time at which this node's health or arbiter layout changed. Cleared once a probe echo shows that the peer has
+    /// received the change.
     local_health_unacked_since: Option<Duration>,
 }
 
@@ -80,7 +85,7 @@ impl Link {
         self.is_legacy_peer
     }
 
-    /// Applies the condition and the layout in a frame, unless a later frame has overtaken it.
+    /// Records the peer's health and arbiter layout from a frame, unless a newer frame has already arrived.
     pub(crate) fn handle_peer_health(
         &mut self,
         condition: Option<NodeHealth>,
@@ -99,7 +104,7 @@ impl Link {
         }
     }
 
-    /// Records that this node's condition or layout has changed, which the peer must confirm with an echo.
+    /// Records that this node's health or arbiter layout has changed. The peer must confirm the change with a probe echo.
     pub(crate) fn expect_local_health_ack(&mut self, now: Duration) {
         self.local_health_unacked_since = Some(now);
     }
@@ -129,7 +134,7 @@ impl Link {
         self.last_unhealthy_frame_at
     }
 
-    /// Returns whether the last full-size probe had no echo, although small ones have.
+    /// Returns whether the last full-size probe went unanswered although small probes were answered.
     pub(crate) fn may_drop_large_frames(&self) -> bool {
         self.lost_large_probe_count > 0 && self.unanswered_probes.is_none()
     }
@@ -159,7 +164,8 @@ impl Link {
         timestamp
     }
 
-    /// Handles an echo. If it `is_late` because one of the nodes has stalled or lags, it does not measure the path.
+    /// Handles the echo of a probe. `is_late` means that one of the two nodes has stalled or is lagging, so the echo is not
+    /// used as a round-trip sample.
     pub(crate) fn handle_probe_echo(&mut self, timestamp: u64, is_late: bool, now: Duration) {
         let sent = Duration::from_micros(timestamp & !1);
         // The timestamp is rounded down.
@@ -182,7 +188,8 @@ impl Link {
         (self.unanswered_probes, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether to send another probe. A node that `is_behind` in reading its socket suspects no peer.
+    /// Handles the probe timer, and returns whether to send another probe. The peer does not become suspected while this node
+    /// `is_behind` in reading its socket.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
         let Some(probes) = self
@@ -196,7 +203,8 @@ impl Link {
             && probes.count >= UNANSWERED_PROBES_BEFORE_SUSPICION
             && now >= probes.first_sent_at + timeout;
         probes.count = probes.count.saturating_add(1);
-        // A suspected peer is used again soon after an outage, regardless of its round-trip time.
+        // Probe a suspected peer at a fixed interval, regardless of its round-trip time, so that it is used again soon after
+        // an outage.
         let interval = if self.is_suspected {
             peer_timeout(Duration::ZERO)
         } else {
@@ -225,7 +233,7 @@ mod tests {
         link
     }
 
-    /// Probes without an echo from `now` on, and returns the time until suspicion.
+    /// Sends unanswered probes starting at `now`, and returns the time until the peer is suspected.
     fn measure_time_until_suspected(link: &mut Link, now: Duration) -> Duration {
         link.record_probe_sent(false, now);
         loop {

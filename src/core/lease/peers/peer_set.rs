@@ -17,12 +17,13 @@ use crate::lease::window::size::peer_timeout;
 
 /// The interval between full-size probes, which go to the peers round robin.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum probes per tick to new peers, and the maximum repeated probes.
+/// The maximum number of probes sent to new peers per tick. The same limit applies to repeated probes.
 const PROBES_PER_TICK: usize = 16;
 /// Under sustained load, lease requests are sent once per this interval, after an initial burst of [`BATCH_BURST`].
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 const BATCH_BURST: u32 = 16;
-/// The slots of a silent node are written off after this time, even if other nodes still hear from it.
+/// The concurrency slots of a node that does not answer this node are considered free after this time, even if other nodes can
+/// still reach it.
 pub(crate) const SILENT_NODE_SLOT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The peers that take part in leases: their links, the current arbiters, and the queued messages.
@@ -41,18 +42,19 @@ pub(crate) struct Peers {
     links_awaiting_echo: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
     reachable_nodes: Vec<OriginIndex>,
-    /// The peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
+    /// The lagging peers, which requests do not wait for. Empty while this node is itself lagging, because it then waits for
+    /// all peers.
     lagging_nodes: Vec<OriginIndex>,
     arbiters: Arbiters,
     /// The arbiters that peers would choose without this node.
     standbys: Arbiters,
-    /// The last announced condition of this node.
+    /// The health that this node last announced.
     local_health: NodeHealth,
     /// The layout computed from this node's members, and whether it has yet to be announced.
     layout: ArbiterLayout,
     is_layout_new: bool,
     local_health_changed_at: UnixMillis,
-    /// Whether any peer is an older version that does not support conditions.
+    /// Whether any peer runs an older version that does not support health announcements.
     has_legacy_peers: bool,
     max_round_trip: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
@@ -126,14 +128,15 @@ impl Peers {
         self.standbys.for_key(key)
     }
 
-    /// Returns whether this node is not ready and has left `key` to another arbiter. Peers learn that from its next frame.
+    /// Returns whether another node arbitrates `key` while this node is not ready. Peers learn of the change from this node's
+    /// next frame.
     pub(crate) fn has_ceded_arbitration(&self, key: KeyHash) -> bool {
         self.local_health != NodeHealth::Ready && self.arbiter(key) != LOCAL
     }
 
-    /// Announces the condition of this node. Returns whether it has changed.
+    /// Sets and announces the health of this node. Returns whether the health has changed.
     pub(crate) fn set_local_health(&mut self, condition: NodeHealth, origins: &Origins, now: Now) -> bool {
-        // All nodes must choose the same arbiter.
+        // Older peers ignore health when they choose arbiters, and all nodes must make the same choice.
         let condition = if self.has_legacy_peers {
             NodeHealth::Ready
         } else {
@@ -147,7 +150,7 @@ impl Peers {
         has_changed
     }
 
-    /// Tells all peers of a new condition or layout, until each has confirmed it.
+    /// Announces this node's new health or arbiter layout to all peers, until each peer has confirmed it.
     pub(crate) fn announce_health_and_layout(&mut self, now: Now) {
         self.local_health_changed_at = now.wall;
         for (peer, link) in &mut self.links {
@@ -177,7 +180,8 @@ impl Peers {
         }
     }
 
-    /// Returns the time for an announcement of this node to reach its peers, and for the hits admitted until then to arrive.
+    /// Returns the time that an announcement needs to reach the peers, plus the time that the hits they admit meanwhile need to
+    /// reach this node.
     pub(crate) fn propagation_time(&self) -> Duration {
         retry_interval(self.max_round_trip)
     }
@@ -252,8 +256,8 @@ impl Peers {
         self.has_urgent_message = true;
     }
 
-    /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
-    /// Returns whether the arbiters may have changed.
+    /// Handles the timestamps, the peer's health and the arbiter layout in a frame. `is_behind` means that the frame has waited
+    /// in this node's socket. Returns whether the arbiters may have changed.
     pub(crate) fn handle_frame_header(
         &mut self,
         peer: OriginIndex,
@@ -293,7 +297,7 @@ impl Peers {
         has_changed
     }
 
-    /// Probes silent peers again. Returns one that has become a suspect.
+    /// Probes unresponsive peers again. Returns a peer that has just become suspected, if any.
     pub(crate) fn handle_timeout(
         &mut self,
         is_behind: bool,
@@ -311,7 +315,8 @@ impl Peers {
                 suspect = suspect.or((link.is_suspected() && !was_suspected).then_some(*peer));
             }
         }
-        // In a partition the next arbiters are silent too. Probing all peers finds them within one more timeout.
+        // In a partition, the replacement arbiters may be unreachable too. Probing all peers now detects that within one more
+        // timeout.
         if suspect.is_some() && self.probed_all_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
             self.probed_all_at = Some(now);
             due.extend(self.links.keys());
@@ -365,7 +370,8 @@ impl Peers {
             return;
         }
         self.has_urgent_message = false;
-        // Peers order conditions by the time in their frames, so a new one must not share a millisecond with the last.
+        // Peers order health announcements by frame timestamp, so a new announcement must not have the same millisecond as the
+        // previous one.
         let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.local_health_changed_at));
         let now = Now { wall, ..now };
         for (peer, batch) in std::mem::take(&mut self.outgoing) {

@@ -1,8 +1,8 @@
-//! Detects stalls, a backlog and CPU throttling of this node's gossip thread. Pure.
+//! Detects stalls, a socket backlog and CPU throttling of this node's gossip thread. Pure.
 //!
 //! Peers write off the leases of a node that does not answer for 200 ms, so the node must notice a stall sooner. It then reads
-//! its socket. If peers have probed it in vain, it gives up its leases and ledgers before it decides another request. After a
-//! long stall it also asks a peer for the counts that it has missed.
+//! its socket. If the socket holds unanswered probes, the node gives up its leases and ledgers before it decides another
+//! request. After a long stall it also asks a peer for the counts that it has missed.
 //!
 //! A throttled node can empty its socket in each period of its CPU quota, and still delay every round trip by that period. Such
 //! a pause looks like idle time, so after a probe the node sets a timer and measures how late it fires.
@@ -23,12 +23,15 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const SOCKET_BACKLOG_TIME_MAX: Duration = Duration::from_millis(150);
 /// The interval of the timer that distinguishes a pause from idle time.
 const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// The shortest pause that counts. A decision can wait for an arbiter five times, so shorter ones add less than 300 ms.
+/// The shortest pause that counts toward detecting CPU throttling. A decision can wait for an arbiter five times, so shorter
+/// pauses delay it by less than 300 ms in total.
 const PAUSE_MIN: Duration = Duration::from_millis(60);
-/// A node is throttled after this many pauses, if it has run for at most this long between them.
+/// The number of consecutive pauses after which a node is considered CPU-throttled. Pauses are consecutive if the node runs for
+/// at most `CPU_QUOTA_MAX` between them.
 const PAUSES_UNTIL_THROTTLED: u32 = 4;
 const CPU_QUOTA_MAX: Duration = Duration::from_millis(90);
-/// How long the lagging and recovering conditions outlast their cause. Each change of the latter can move keys.
+/// How long a node stays in the lagging state and in the recovering state after the cause has ended. Entering or leaving the
+/// recovering state can move keys to other arbiters.
 const LAGGING_STATE_DURATION: Duration = Duration::from_secs(1);
 const RECOVERING_STATE_DURATION: Duration = Duration::from_secs(5);
 
@@ -37,7 +40,7 @@ const RECOVERING_STATE_DURATION: Duration = Duration::from_secs(5);
 pub(crate) struct StallDetector {
     /// The time of the gossip thread's last iteration; `None` without peers.
     last_iteration_at: Option<Now>,
-    /// The end of a long stall, until this node has caught up.
+    /// The time at which a long stall ended. Cleared once this node has caught up.
     resumed_at: Option<Duration>,
     socket_drained_at: Duration,
     phase: StallPhase,
@@ -61,7 +64,7 @@ enum StallPhase {
     DrainingSocket { since: Duration },
     /// The node is waiting for a peer to send the counts that it has missed.
     CatchingUp,
-    /// The node is waiting for the hits that peers admit until they hear from it again.
+    /// The node is waiting to receive the hits that peers admit before they learn that it has resumed.
     AwaitingPeerHits { until: Duration },
 }
 
@@ -70,7 +73,7 @@ enum StallPhase {
 pub(crate) struct GossipStatus {
     pub(crate) has_peers: bool,
     pub(crate) is_socket_empty: bool,
-    /// Whether this node holds all counts that a peer held when it was last asked.
+    /// Whether this node has received all counts that a peer had at the time of the last catch-up request.
     pub(crate) is_caught_up: bool,
 }
 
@@ -243,7 +246,8 @@ mod tests {
         detector.handle_gossip_iteration(status, || 10 * MS, now)
     }
 
-    /// Returns a detector that has just read `probes` after a stall of `millis`, and its reaction.
+    /// Simulates a stall of `millis` milliseconds during which `probes` probes arrive. Returns the detector and the actions
+    /// that it requires.
     fn simulate_stall(millis: u32, probes: u32) -> (StallDetector, StallActions) {
         let mut detector = StallDetector::default();
         run_detector_iteration(&mut detector, IDLE_STATUS, 0);
@@ -321,7 +325,8 @@ mod tests {
         }
     }
 
-    /// Returns when a node first lags. It runs for the first `quota` ms of each `period`, and gets a probe at each of `probes`.
+    /// Returns the time in ms at which a throttled node is first considered lagging. The node runs for the first `quota` ms of
+    /// each `period`, and receives a probe at each time in `probes`.
     fn first_lag_millis((quota, period): (u32, u32), probes: impl Iterator<Item = u32>) -> Option<u32> {
         let (mut detector, mut probes) = (StallDetector::default(), probes.peekable());
         (0..3_000)

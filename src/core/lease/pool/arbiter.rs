@@ -22,7 +22,8 @@ use crate::lease::slots::standby::StandbySlots;
 use crate::lease::timed_table::TimedTable;
 use crate::table::register::Registers;
 
-/// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
+/// How long nodes stop using implicit leases after a membership change. Meanwhile, arbiters recall the leases that no longer
+/// fit the limit.
 const IMPLICIT_LEASE_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
 const ARBITER_TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
@@ -38,16 +39,16 @@ const DUMMY_WINDOW: Window = Window {
 pub(crate) struct PoolLeases {
     pub(crate) holdings: TimedTable<PoolKey, PoolReportingState>,
     pub(crate) ledgers: TimedTable<PoolKey, PoolLedger>,
-    /// The limits that the registers and the ledgers have been converted to.
+    /// The bucket parameters that the level registers and the ledgers currently use.
     pub(crate) bucket_shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
     changed_ledgers: BTreeSet<PoolKey>,
     standby_slots: StandbySlots,
-    /// The cluster size and the standbys as of the last review.
+    /// The cluster size and the standby arbiters at the time when the pools were last reevaluated.
     node_count: u64,
     standbys: Arbiters,
     pub(crate) implicit_leases_resume_at: Duration,
-    /// The last time that this node may have taken over keys from another ledger.
+    /// The last time at which this node may have become the arbiter of keys that another ledger served before.
     taken_over_at: Option<Duration>,
     /// Whether a level was saved that peers need before the next tick.
     pub(crate) must_push_bucket_levels: bool,
@@ -74,7 +75,7 @@ impl PoolLeases {
         self.ledgers.values_mut().for_each(PoolLedger::mark_reports_stale);
     }
 
-    /// Reevaluates all pools after the members, their conditions or the arbiters may have changed.
+    /// Reevaluates all pools after a possible change of the members, their health or the arbiters.
     pub(crate) fn review_all_pools(&mut self, cx: &mut LeaseContext<'_>, arbiters_changed: bool) {
         let (nodes, standbys) = (cx.peers.node_count(), cx.peers.standbys());
         let nodes_changed = std::mem::replace(&mut self.node_count, nodes) != nodes;
@@ -131,7 +132,7 @@ impl PoolLeases {
         }
     }
 
-    /// Reports the costs of this node, and records its levels, before it leaves.
+    /// Reports the tokens that this node has spent and saves its bucket levels, before the node shuts down.
     pub(crate) fn handle_shutdown(&mut self, cx: &mut LeaseContext<'_>) {
         self.is_leaving = true;
         self.changed_ledgers.extend(self.ledgers.keys());
@@ -147,7 +148,7 @@ impl PoolLeases {
             .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
-    /// Reports the remaining pools, and drops idle ledgers.
+    /// Sends the nonurgent pool reports, and drops idle ledgers.
     pub(crate) fn handle_tick(&mut self, cx: &mut LeaseContext<'_>) {
         let now = cx.now.monotonic;
         cx.counters
@@ -183,13 +184,13 @@ impl PoolLeases {
             _ => {}
         }
         let local_shape = self.bucket_shapes.get(key).filter(|_| report.shape.is_bucket());
-        // Every level that takes longer than this to refill is in the bucket's register.
+        // A bucket that needs longer than this period to refill has its level stored in the replicated register.
         let period = if report.shape.is_bucket() {
             REPLICATED_REFILL_TIME_MIN + cx.peers.reply_timeout()
         } else {
             ARBITER_TAKEOVER_PERIOD
         };
-        // The holders of a bucket that this node lacks have just copied its level from another ID.
+        // If this node does not know the bucket yet, the lease holders have just copied its level from another bucket ID.
         let now = cx.now.monotonic;
         let is_successor = self.taken_over_at.is_some_and(|at| now < at + period)
             || cx.peers.arbiter(key.key) != LOCAL

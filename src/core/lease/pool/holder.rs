@@ -13,7 +13,7 @@ use crate::lease::peers::LeaseContext;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
 
-/// The reporting state of a pool for which this node has an explicit lease (an account).
+/// The reporting state of a pool for which this node holds an explicit lease.
 pub(crate) struct PoolReportingState {
     arbiter: OriginIndex,
     /// The number of reports sent since the last grant.
@@ -44,7 +44,8 @@ impl PoolLeases {
             if sharing.is_shared() {
                 pool.load(registers(cx.counters, key), sharing, cx.now.wall);
             }
-            // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
+            // Apply the current limit here, because no request updates an idle pool when a per-client limit expires. The
+            // arbiter does not close a held lease that still reports the larger burst.
             if trigger == PoolReviewTrigger::Timer
                 && !pool.awaits_reply()
                 && let Some(shape) = self.bucket_shapes.get(key)
@@ -63,7 +64,8 @@ impl PoolLeases {
         }
     }
 
-    /// Reports the `slots` that this node holds as an arbiter to its standby, and withdraws them from the previous standby.
+    /// Reports the `slots` that this node holds as the key's arbiter to the standby (the next arbiter). Withdraws the report
+    /// from the previous standby.
     fn report_slots_to_standby(
         &mut self,
         peers: &mut Peers,
@@ -148,7 +150,7 @@ impl PoolLeases {
         recall: PoolRecall,
     ) {
         let (pools, is_arbiter) = (cx.counters.pools(), from == cx.peers.arbiter(key.key));
-        // A change of arbiters opens a new account, which must come first.
+        // Review the pool first: if the arbiter has changed, a new held lease must be opened before the recall is applied.
         self.review(cx, key, PoolReviewTrigger::PoolChanged);
         let answer = pools.with_pool(key, Some((recall.shape, cx.now.wall)), |pool, sharing| {
             if sharing.is_shared() {

@@ -18,8 +18,8 @@ pub(crate) struct PoolReport {
     pub(crate) shape: PoolShape,
     /// A serial number that increases with every report and every request of the node.
     pub(crate) serial: u64,
-    /// Identifies the account. Zero in a report to a node that is not the sender's arbiter: the answer to its recall, or
-    /// without a `round`, an arbiter's own slots for its standby.
+    /// The ID of the sender's held lease. Zero if the recipient is not the sender's arbiter. Such a report either answers the
+    /// recipient's recall or, if `recall_round` is also zero, copies an arbiter's own slots to its standby.
     pub(crate) term: u64,
     /// The ID of the last recall round that the node received.
     pub(crate) recall_round: u64,
@@ -31,7 +31,8 @@ pub(crate) struct PoolReport {
     pub(crate) unused_lease: u64,
     /// The highest [`PoolGrant::granted_total`] that the node has received in this term.
     pub(crate) granted_total: u64,
-    /// The total cost of the waiting requests, and the cost of the next: the first in the rule's queue, or else the cheapest.
+    /// The total cost of the waiting requests. `next_waiter_cost` is the cost of the first request in the rule's queue, or of
+    /// the cheapest request if none is queued.
     pub(crate) demand: u64,
     pub(crate) next_waiter_cost: u64,
     /// The nanoseconds until the bucket is full by the node's estimate, including its own final costs.
@@ -49,16 +50,17 @@ pub(crate) struct PoolReport {
 }
 
 impl PoolReport {
-    /// Returns the final costs of the node.
+    /// Returns the tokens that the node has spent, excluding tokens that are only held provisionally.
     pub(crate) fn spent(&self) -> i64 {
         self.used_capacity
             .wrapping_sub(self.token_holds.pending.cast_signed())
     }
 }
 
-/// The holds on a bucket: the tokens of requests that another limit can deny, or whose cost is not known yet.
+/// The provisionally held tokens of a bucket. Tokens are held while another limit can still deny the request, or while the
+/// request's cost is unknown.
 ///
-/// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
+/// These fields add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct TokenHolds {
     /// The part of [`PoolReport::used_capacity`] that is held.
@@ -89,14 +91,14 @@ pub(crate) struct PoolGrant {
     pub(crate) term: u64,
     /// All slots or tokens granted in this term.
     pub(crate) granted_total: u64,
-    /// The final costs of this node that the level includes.
+    /// The tokens spent by the recipient that the bucket level in this grant already includes.
     pub(crate) charged_tokens: i64,
-    /// The level: the time until the bucket is full, without its holds.
+    /// The bucket level, expressed as the nanoseconds until the bucket is full. Held tokens are not included.
     pub(crate) nanos_to_full: u64,
-    /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other
-    /// nodes until the recipient's queue is empty.
+    /// For a concurrency limit, the slots in use on other nodes. For a bucket, the nanoseconds of refill needed for held tokens
+    /// and for the other nodes' queued requests that are served before the recipient's queue is empty.
     pub(crate) used_by_others: u64,
-    /// Requests older than this serial number are denied if they cost more than `available`.
+    /// Requests older than this serial number are denied if they cost more than `available_capacity`.
     pub(crate) deny_before_serial: u64,
     pub(crate) available_capacity: u64,
     /// Whether the node may keep unused slots and tokens. Otherwise it returns them at once.

@@ -72,7 +72,7 @@ pub(crate) struct Pools {
     next_tick_report_queue: SegQueue<PoolKey>,
     dropped_level_count: AtomicU64,
     configured_buckets: ArcSwap<Buckets>,
-    /// The IDs that buckets had before a change of their period. Only the operator adds to them.
+    /// The IDs that buckets had before their period was changed. The set grows only when an operator changes a period.
     former_bucket_ids: Mutex<BTreeSet<RuleId>>,
 }
 
@@ -85,7 +85,7 @@ struct Shard {
 
 struct ShardEntry {
     pool: Pool,
-    /// Whether the pool's limit was last in gossip mode.
+    /// Whether the pool's limit was in gossip mode when the pool was last updated.
     is_gossip: bool,
     /// The number of requests that refer to the pool.
     ref_count: u32,
@@ -115,7 +115,8 @@ impl Pools {
         self.shard_capacity * SHARD_COUNT
     }
 
-    /// Returns how many levels of partly empty buckets were lost because neither this table nor a register had space.
+    /// Returns the number of non-full buckets whose level was lost, because there was no space in this table or in a replicated
+    /// register.
     pub(crate) fn dropped_level_count(&self) -> u64 {
         self.dropped_level_count.load(Relaxed)
     }
@@ -196,7 +197,7 @@ impl Pools {
         former_ids.remove(&to)
     }
 
-    /// Records all levels of `bucket` in its registers, however soon they refill.
+    /// Writes the level of every key of `bucket` to its replicated register, even for keys that will be full again soon.
     pub(crate) fn save_bucket_levels(&self, bucket: Bucket, counters: &Counters, now: UnixMillis) {
         self.update_all(|key, entry| {
             if key.rule == bucket.id {
@@ -207,7 +208,7 @@ impl Pools {
         });
     }
 
-    /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
+    /// Gives up the unused slots and tokens of all held leases, and the grants in transit.
     pub(crate) fn reset_held_leases(&self) {
         self.update_all(|_, entry| entry.pool.reset_held_lease());
     }
@@ -245,7 +246,7 @@ impl Pools {
         Some(result)
     }
 
-    /// Calls `visit` for every pool with the slots in use, and the requests in the rule's queue.
+    /// Calls `visit` for every pool, passing its key, its number of slots in use, and its number of queued requests.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
         for shard in &self.shards {
             for (key, entry) in &lock(shard).pools {
@@ -298,7 +299,8 @@ impl Pools {
                 if shard.pools.len() < self.shard_capacity {
                     break;
                 }
-                // The arbiter polls the holders of slots, and the level of a bucket is in its register unless it is nearly full.
+                // Evicting a pool loses little: the arbiter polls the holders of slots, and a bucket's level is in its
+                // register unless the bucket is nearly full.
                 if let Some(dropped) = shard.evict_next_if(|_| true)
                     && dropped.has_unsaved_level(now)
                     && !self.sharing(dropped.is_gossip).is_shared()

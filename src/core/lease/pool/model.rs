@@ -34,7 +34,7 @@ struct PoolModel {
     queue: Option<QueueLimit>,
     /// Whether node 0, the arbiter, can stall at any moment. Each other node then switches to node 1 independently.
     can_arbiter_stall: bool,
-    /// Breaks the rule that an arbiter reports its own slots to its standby.
+    /// Whether to inject a fault: the arbiter does not report its own slots to its standby.
     skips_standby_reports: bool,
     /// Whether holds can become final at any time.
     can_commit_holds: bool,
@@ -251,7 +251,7 @@ impl Model for PoolModel {
             Action::Release(me) => state.nodes[me].pool.return_capacity(1, sharing),
             Action::CommitHolds(me) => {
                 let (node, holds) = (&mut state.nodes[me], before.nodes[me].pool.held_tokens());
-                // A request that was granted but has not noticed can still disconnect.
+                // A client can still disconnect after its request was granted, until the request observes the grant.
                 node.waiting_request
                     .is_none()
                     .then(|| node.pool.settle_hold(holds, holds, sharing))?;

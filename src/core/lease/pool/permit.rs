@@ -81,9 +81,9 @@ impl PoolRef {
         Some((status?, wakes))
     }
 
-    /// Returns all final costs to a bucket, so that its owner begins an epoch.
+    /// Resets a bucket by refunding all tokens that have been spent from it.
     pub(crate) fn reset_bucket(self, counters: &Counters, now: UnixMillis) {
-        // More than any debt, and far from wrapping around.
+        // The refund of 2^56 tokens exceeds any possible debt, and is far from overflowing.
         self.update(counters, now, |entry, sharing| {
             entry.pool.charge(-(1 << 56), sharing);
         });
@@ -226,8 +226,8 @@ impl PoolRequest {
         });
     }
 
-    /// Decides the request by the arbiter's last reply. If the next reply `is_overdue`, all nodes may do this, so each admits
-    /// only one request until it arrives.
+    /// Decides the request without a lease, based on the arbiter's last reply. If the next reply `is_overdue`, all nodes may be
+    /// deciding this way at once. Each node then admits only one request until that reply arrives.
     pub(crate) fn decide_without_lease(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.update_state(now, |pool, sharing| {
@@ -257,7 +257,7 @@ impl PoolRequest {
         self.state
     }
 
-    /// Calls `work` on the pool, under the parameters of its newest request.
+    /// Calls `work` on the pool, using the limit parameters from the pool's newest request.
     fn with_pool<T>(
         &mut self,
         now: UnixMillis,
@@ -284,7 +284,8 @@ impl PoolRequest {
         std::mem::take(&mut self.must_wake_replication)
     }
 
-    /// Ends the request. Granted tokens stay spent or held if it `is_admitted`. Returns whether replication must be woken.
+    /// Ends the request. If the request `is_admitted`, its granted tokens stay spent or held. Returns whether replication must
+    /// be woken.
     fn finish(&mut self, is_admitted: bool) -> bool {
         let (ticket, cost, state) = (self.ticket, std::mem::take(&mut self.cost), self.state);
         if cost > 0 {
@@ -337,8 +338,8 @@ impl Permit {
         self.0.append(&mut other.0);
     }
 
-    /// Releases the slots. Returns whether replication must be woken, because other nodes wait for them. Otherwise they
-    /// learn of it with the next tick.
+    /// Releases the slots. Returns true if replication must be woken because other nodes are waiting for the slots. If it
+    /// returns false, peers learn of the release with the next tick.
     pub fn release(&mut self) -> bool {
         let requests = self.0.drain(..);
         requests.fold(false, |wakes, mut request| request.finish(false) | wakes)

@@ -118,7 +118,7 @@ impl Waiters {
         Some(waiter)
     }
 
-    /// Removes and wakes the requests that are not queued and fit `amount` together. Returns their cost.
+    /// Removes and wakes waiting requests outside the rule's queue, up to a total cost of `amount`. Returns their total cost.
     pub(crate) fn remove_fitting(&mut self, amount: u64) -> u64 {
         let mut cost = 0;
         if self.has_mixed_costs && amount > 0 && self.rule_queue_len < self.waiting.len() {
@@ -153,8 +153,9 @@ impl Waiters {
         self.deny_where(|waiter| waiter.cost > capacity);
     }
 
-    /// Denies the queued requests for which `is_late` holds, given the cost of the requests that stay ahead of them. Does
-    /// nothing unless the first or the last request is late. Returns whether any was denied.
+    /// Denies the queued requests for which `is_late` returns true. `is_late` receives a request and the total cost of the
+    /// remaining requests ahead of it. Does nothing unless the first or the last request is late. Returns whether any request
+    /// was denied.
     pub(crate) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
         let is_late = |waiter: &Waiter, ahead| waiter.is_in_rule_queue && is_late(waiter, ahead);
         let (mut ahead, last) = (0, self.waiting.back());

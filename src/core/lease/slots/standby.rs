@@ -1,5 +1,5 @@
-//! A copy of an arbiter's own slots and holds, stored on the key's next arbiter. That node cannot poll the arbiter during a
-//! stall.
+//! A copy of an arbiter's own slots and holds, stored on the key's next arbiter (the standby). The standby needs the copy
+//! because it cannot poll a stalled arbiter.
 
 use std::collections::BTreeMap;
 

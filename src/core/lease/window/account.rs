@@ -7,7 +7,8 @@
 use crate::decide::LeaseDemand;
 use crate::gossip::codec::{COUNT_MAX, GrantStatus, LeaseGrant, LeaseReport};
 
-/// The generator of serial numbers and terms. There is one per node, so a row can drop its account and open another.
+/// The generator of serial numbers and lease terms. All rows of a node share one generator, so numbers keep increasing when a
+/// row drops its held lease and opens another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SerialCounter(u64);
 
@@ -18,7 +19,7 @@ impl SerialCounter {
     }
 }
 
-/// The room, local count and waiting requests of one row.
+/// The effective limit, local count and waiting requests of one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaseUsage {
     pub(crate) effective_limit: u64,
@@ -46,7 +47,7 @@ pub(crate) struct HeldWindowLease {
 }
 
 impl HeldWindowLease {
-    /// Opens an account for the current `lease`.
+    /// Opens a held lease whose initial ceiling is `lease`.
     pub(crate) fn open(lease: u64, serials: &mut SerialCounter) -> Self {
         Self {
             lease_term: serials.next(),
@@ -99,14 +100,14 @@ impl HeldWindowLease {
         true
     }
 
-    /// Returns the next report for the arbiter. With `is_request`, the account then expects a reply.
+    /// Returns the next report for the arbiter. If `is_request` is true, the held lease then expects a reply.
     pub(crate) fn next_report(
         &mut self,
         usage: &LeaseUsage,
         is_request: bool,
         serials: &mut SerialCounter,
     ) -> LeaseReport {
-        // Requests that were decided without a lease may have exceeded it.
+        // Requests that were decided without a lease may have exceeded the ceiling.
         self.ceiling = self.ceiling.max(usage.covered_count());
         let serial = serials.next();
         if is_request {

@@ -14,7 +14,7 @@ use crate::lease::peers::LeaseContext;
 use crate::lease::peers::link::backoff;
 use crate::table::{RowRef, RowView};
 
-/// The account of one row's lease, with its arbiter and retry count.
+/// The held lease of one row, with its arbiter and retry count.
 pub(crate) struct LeaseReportingState {
     held_lease: HeldWindowLease,
     arbiter: OriginIndex,
@@ -234,7 +234,8 @@ impl WindowLeases {
                 };
                 account.lower_ceiling(needed + keep, serials);
             }
-            // The unused part is too small for any waiting request, and releasing it now voids no grant.
+            // The unused part of the lease is too small for any waiting request. No lease request is outstanding, so releasing
+            // that part now invalidates no grant.
             _ if usage.demand.uncovered_hits > 0 && !had_request => {
                 account.lower_ceiling(usage.covered_count(), serials);
             }
@@ -281,7 +282,8 @@ impl WindowLeases {
         }
     }
 
-    /// Closes idle accounts. Their leases stay, within the bound that an arbiter derives from the count.
+    /// Drops the tracking state of idle held leases. Each row keeps its ceiling, capped at the upper bound that an arbiter
+    /// derives from the row's count.
     pub(crate) fn close_idle_held_leases(&mut self, cx: &mut LeaseContext<'_>) {
         let cutoff = cx.now.monotonic.saturating_sub(cx.peers.reply_timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {

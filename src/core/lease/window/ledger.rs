@@ -33,7 +33,7 @@ pub(crate) struct Ledger {
     waiting_nodes: SmallVec<[(OriginIndex, Duration); 1]>,
     /// The outstanding recalls, sorted by node.
     recalls: Vec<Recall>,
-    /// The room (the most hits that the row may count) stated in the latest request.
+    /// The most hits that the row may count, as stated in the latest lease request.
     effective_limit: u64,
 }
 
@@ -46,7 +46,8 @@ struct Holder {
     lease_ceiling: u64,
     /// The node's count once the waiting requests that fit its lease are admitted.
     covered_count: u64,
-    /// The time until which `covered` counts as spent. By then it has been replicated, or the clients have disconnected.
+    /// The time until which `covered_count` is treated as spent. By then the hits have been replicated, or the clients have
+    /// disconnected.
     demand_covered_until: Duration,
 }
 
@@ -93,8 +94,8 @@ impl Ledger {
         let is_new_term = report.term != entry.report.val.term;
         entry.report.update(report, report.report_serial);
         let report = entry.report.val;
-        // A grant may be in transit, or a new term may have voided it. Other nodes have been denied because of the requests
-        // that it covers, so these keep their hits.
+        // A grant may be in transit, or a new term may have voided it. The requests covered by that grant keep their hits,
+        // because other nodes have already been denied on their account.
         let keeps_covered =
             !is_new_term || now < entry.demand_covered_until && !report.depends_on_other_limits;
         let granted = if keeps_covered { entry.covered_count } else { 0 };
@@ -180,7 +181,8 @@ impl Ledger {
         let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
         let first = uncovered.map(Holder::allocation_order).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
-            // The node has had time to spend its lease, so its requests must be waiting for another row.
+            // On a repeated recall, the node has had time to spend its lease. Its requests must therefore be waiting for the
+            // lease of another row.
             let yields = |entry: &Holder| first.is_some_and(|first| first < entry.allocation_order());
             let preempts = is_repeated && self.entry(node).is_some_and(yields);
             let recall = GrantStatus::Recall { keep, preempts };
@@ -188,7 +190,8 @@ impl Ledger {
         }
     }
 
-    /// Decides the request of `node` after all waiting requests have taken their part of the pool.
+    /// Decides the reply to the lease request of `node`. Called after the unleased hits have been distributed among all waiting
+    /// requests.
     fn decide_request(
         &mut self,
         node: OriginIndex,
@@ -212,7 +215,7 @@ impl Ledger {
             } else if outlook.may_wait {
                 GrantStatus::Partial
             } else {
-                // Reachable nodes hold the rest for requests that wait for other limits.
+                // The remaining hits are leased to reachable nodes, whose requests are waiting for other limits.
                 GrantStatus::Exhausted {
                     count_max: entry.lease_ceiling,
                 }
@@ -220,7 +223,7 @@ impl Ledger {
         }
         let own = self.node_hit_totals(node, cluster, now).spent;
         let spent = total.spent + report.wanted_ceiling.saturating_sub(own);
-        // Spare hits could not be recalled in time from a lagging node.
+        // A lagging node gets no spare hits, because they could not be recalled in time.
         let spare = size::hits_to_lease_ahead(report.wanted_ceiling, spent, room, cluster.node_count)
             * u64::from(cluster.is_responsive(node));
         if outlook.may_lease_spare {
@@ -311,7 +314,8 @@ impl Ledger {
     ) -> LeaseGrant {
         let entry = self.entry(node);
         let report = entry.map(|entry| entry.report.val).unwrap_or_default();
-        // After a timeout the spent hits can exceed the room. Two nodes would then deny their covered requests because of each other.
+        // After a timeout, the spent hits can exceed the limit. Without this cap, two nodes would each deny already covered
+        // requests because of the other node's hits.
         let spent = total.spent.min(self.effective_limit);
         let others = spent.saturating_sub(self.node_hit_totals(node, cluster, now).spent);
         LeaseGrant {
@@ -400,7 +404,8 @@ impl Holder {
         }
     }
 
-    /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
+    /// Raises the lease to cover as many waiting requests as possible, up to a ceiling of `most`. Returns whether more requests
+    /// are covered than before.
     fn raise_lease_for_waiters(&mut self, most: u64) -> bool {
         let most = most.max(self.lease_ceiling);
         let gained = self.usable_hits(most - self.covered_count);
@@ -415,8 +420,8 @@ impl Holder {
         report.has_mixed_costs && self.unmet_hits() > 0 && self.covered_count > report.covered
     }
 
-    /// Orders the nodes in the same way in every ledger, so that two requests cannot each hold a lease that the other
-    /// lacks. Unconditional requests come first.
+    /// Returns the node's sort key for allocation. The order is the same in every ledger, so two requests cannot deadlock by
+    /// each holding a lease that the other needs. Nodes whose requests depend on no other limit come first.
     fn allocation_order(&self) -> Option<OriginIndex> {
         self.report.val.depends_on_other_limits.then_some(self.node)
     }

@@ -45,7 +45,7 @@ impl WindowLeases {
             .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
-    /// Reviews all pending leases and ledgers, after the members, their conditions or the arbiters may have changed.
+    /// Reviews all pending leases and ledgers after a possible change of the members, their health or the arbiters.
     pub(crate) fn review_leases_and_ledgers(&mut self, cx: &mut LeaseContext<'_>) {
         for row in self.holdings.expired(Duration::MAX) {
             self.handle_demand(cx, row);

@@ -23,7 +23,7 @@ const ADMISSION_BOUND_INVARIANT: &str = "the admitted hits and the unused leases
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     None,
-    /// The arbiter forgets its ledger once the counts are replicated and the accounts are closed.
+    /// The arbiter drops its ledger once the counts are replicated and the held leases are closed.
     IdleLedgerDropped,
     /// The arbiter crashes at any moment, and each survivor notices at its own time.
     ArbiterCrash,
@@ -44,7 +44,7 @@ struct LeaseModel {
     has_mixed_costs: bool,
     /// Whether the waiting requests also wait for other rows.
     waits_for_other_rows: bool,
-    /// Breaks the rule that grants of an earlier term are void.
+    /// Whether to inject a fault: nodes accept grants from an earlier term.
     ignores_terms: bool,
 }
 
@@ -62,7 +62,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts a term with the lease that an arbiter without a ledger assumes.
+    /// Starts a new term, and lowers the node's lease to the bound that an arbiter without a ledger would assume.
     fn lower_lease(&mut self, me: usize, limit: u64) {
         let most = size::upper_bound(self.hits_by_node[me], limit, NODE_COUNT as u64);
         self.held_lease = HeldWindowLease::open(self.held_lease.ceiling().min(most), &mut self.serials);
@@ -193,7 +193,8 @@ impl LeaseModel {
                 }
                 node.held_lease.handle_grant(&grant);
                 if let GrantStatus::Recall { keep, .. } = grant.status {
-                    // Time stands still, so no recall is repeated. Here every recall preempts conditional requests.
+                    // Time does not advance in the model, so no recall is repeated. Every recall therefore preempts requests
+                    // that also wait for other rows.
                     let usage = self.usage(node, to);
                     let needed = if self.waits_for_other_rows {
                         usage.local_hits
@@ -218,7 +219,8 @@ impl LeaseModel {
         }
     }
 
-    /// Returns the hits that nodes have or may still obtain from node 0, beyond the bounds that node 1 derives.
+    /// Returns the hits that the next arbiter (node 1) cannot know about: those that node 0 has leased or may still lease
+    /// beyond the bounds that node 1 derives.
     fn hits_unknown_to_successor(&self, state: &State) -> u64 {
         let granted = |peer: usize| {
             let grants = state

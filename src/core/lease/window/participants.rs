@@ -22,7 +22,7 @@ impl LeaseScope {
         Self(u64::from(rank) << RANK_SHIFT | u64::from(nodes))
     }
 
-    /// Returns `self`.
+    /// Returns `self` unchanged. Deprecated, because a lease does not depend on how long a request has waited.
     #[deprecated(note = "a lease does not depend on how long a request has waited")]
     #[must_use]
     pub fn after(self, _confirmations: u32) -> Self {

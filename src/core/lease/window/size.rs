@@ -23,7 +23,8 @@ pub(crate) struct Lease {
     pub(crate) peer_hits: u64,
 }
 
-/// Returns the lease that each of `nodes` holds without asking. Together they take half of the room, or one hit each.
+/// Returns the lease that each of `nodes` nodes holds without asking the arbiter. These leases add up to half of `room` (the
+/// effective limit), or are one hit each.
 pub(crate) fn implicit_lease(room: u64, nodes: u64) -> u64 {
     if room < nodes {
         0
@@ -32,10 +33,10 @@ pub(crate) fn implicit_lease(room: u64, nodes: u64) -> u64 {
     }
 }
 
-/// Returns the most that a node may count by its explicit `lease`, or else by its implicit one.
+/// Returns the highest count that a node may reach: the ceiling of its explicit `lease`, or its implicit lease if it has none.
 ///
-/// The implicit lease shrinks to an equal part of the room that `peers` have left. The arbiter may have handed out the
-/// rest before this node joined, before another left, or before the room grew.
+/// The implicit lease is capped at an equal share of what remains of `room` after the hits of the `peers`. The cap is needed
+/// because the arbiter may have leased out the rest before this node joined, before another node left, or before `room` grew.
 pub(crate) fn ceiling(lease: Option<Lease>, peers: u64, room: u64, nodes: u64) -> u64 {
     match lease {
         Some(lease) => lease.ceiling,
@@ -46,7 +47,7 @@ pub(crate) fn ceiling(lease: Option<Lease>, peers: u64, room: u64, nodes: u64) -
 /// Returns whether the implicit lease is less than half used at `count`: the common case, tested without a division.
 #[inline]
 pub(crate) fn is_far_from_limit(count: u64, peers: u64, room: u64, nodes: u64) -> bool {
-    // Counts have 40 bits and `nodes` 16. The sum of the peers has 54.
+    // No overflow: a count has 40 bits, `nodes` has 16, and `peers` has 54.
     4 * nodes * count < room && 2 * peers <= room
 }
 
@@ -76,7 +77,8 @@ pub(crate) fn needs_renewal(count: u64, ceiling: u64, total: u64, room: u64, nod
     threshold > 0 && unused <= threshold
 }
 
-/// Returns the part of the remaining room that a node would use if traffic stayed as it was, and at least an equal part.
+/// Returns the remaining hits of the limit that a node would use if its share of the traffic stayed the same. The result is at
+/// least an equal share.
 fn expected_remaining_hits(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
     let remaining = room.saturating_sub(total);
     let by_traffic = u128::from(remaining) * u128::from(count) / u128::from(total.max(count).max(1));

@@ -22,10 +22,11 @@ pub(super) const CHANGES_MAX: usize = 32;
 /// The longest name of a rule that can be overridden, in bytes.
 pub(super) const RULE_NAME_BYTES_MAX: usize = 256;
 
-/// The age beyond which nodes up to 0.4.0 do not adopt the removal of an override.
+/// The age after which nodes of version 0.4.0 or older ignore a peer's record that an override was removed.
 const OVERRIDE_REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All
-/// releases prefer the higher version. An expiry only increments it, so it replaces its own change and no later one.
+/// The modulus of the change counter in a version number. A version is the time of the operator's command in milliseconds,
+/// followed by three digits that count the changes. All releases prefer the higher version. An expiry only adds one to the
+/// version, so it supersedes the expired change but no later change.
 const CHANGE_COUNT_MODULUS: u64 = 1_000;
 
 /// The latest change of one rule.
@@ -42,7 +43,8 @@ pub struct LimitChange {
     pub at: UnixMillis,
     /// The node on which the change was made.
     pub by: NodeId,
-    /// The time at which every node that knows the change reverts it. Nodes of the first release rely on the others for that.
+    /// The expiry time, at which each node reverts the change. Nodes of the first release do not expire changes, and rely on
+    /// newer peers to publish the removal.
     pub until: Option<UnixMillis>,
 }
 
@@ -215,7 +217,8 @@ impl LimitChanges {
                 continue;
             }
             let known = self.0.get(rule);
-            // A node up to 0.4.0 that has not adopted a removal starts the versions of its rule again.
+            // A node of version 0.4.0 or older ignores an old removal, and restarts that rule's version numbers. Such changes
+            // are therefore compared by time.
             let is_newer = |known: &LimitChange| match known.is_old_removal(now) || change.is_old_removal(now)
             {
                 true => (change.at, change.precedence()) > (known.at, known.precedence()),

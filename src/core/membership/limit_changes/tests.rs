@@ -111,7 +111,7 @@ fn rules_are_changed_up_to_the_bound_and_what_was_taken_back_makes_room() {
     let long = "x".repeat(RULE_NAME_BYTES_MAX + 1);
     let outcome = changes.set(&long, parse_windows("1/day"), NOW, &"n1".parse().unwrap());
     assert_eq!(outcome, Err(ChangeError::LongName));
-    // All of them fit into what is read, with the longest names.
+    // The maximum number of changes fits the parser's size limit, even with the longest rule names.
     let entry = changes.to_text().len() / CHANGES_MAX + RULE_NAME_BYTES_MAX;
     assert!(entry * CHANGES_MAX < ENCODED_CHANGES_BYTES_MAX);
 }
@@ -202,8 +202,8 @@ impl Node {
 }
 
 proptest! {
-    /// In bounded mode a raised limit holds nowhere before all nodes know of it, a lowered one on each node from
-    /// the first window after it knows; and both hold everywhere in the end.
+    /// In bounded mode, a raised limit applies on no node until all nodes know of it. A lowered limit applies on each node from
+    /// the first window after that node learns of it. Both eventually apply on all nodes.
     #[test]
     fn a_change_is_in_force_when_every_node_knows_of_it(
         limits in (1u64..9, 1u64..9).prop_filter("it is a change", |(old, new)| old != new),
@@ -215,7 +215,7 @@ proptest! {
         let mut now = NOW;
         set_rule_limits(&mut cluster[0].changes, "a", Some(&format!("{new}/second")), 0, "n0");
         cluster[0].apply_limit_changes(now);
-        // At last, everybody hears everybody twice, and a window begins.
+        // Finally, every node receives the state of every other node twice, and a new window begins.
         let everybody = || (0..nodes).flat_map(|node| (0..nodes - 1).map(move |other| (node, other, 1)));
         let last = everybody().chain(everybody()).chain([(0, 0, 1_000)]);
         for (node, other, later) in steps.into_iter().chain(last) {
@@ -244,7 +244,8 @@ proptest! {
         prop_assert!(cluster.iter().all(|node| node.effective_limit(now) == new));
     }
 
-    /// Nodes hear of each other at random times, as with partitions and old snapshots, and each ends the changes that it knows.
+    /// The latest command wins when nodes merge each other's state at random times, as with partitions and old snapshots, and
+    /// each node expires changes independently.
     #[test]
     fn the_latest_command_wins(
         steps in proptest::collection::vec((0usize..3, 0usize..3, 0u64..3, proptest::option::of(1u64..5)), 1..30),
@@ -270,8 +271,8 @@ proptest! {
         prop_assert_eq!(&all.get("a").unwrap().windows, &expected);
     }
 
-    /// Whatever was set on which side, and in whatever order and how often nodes hear of it: all end with the
-    /// same, and who knew of a change before it made another has the last word.
+    /// All nodes converge to the same changes, regardless of where the changes were made and of the order and number of
+    /// deliveries. A change wins over every change that its node already knew.
     #[test]
     fn nodes_agree_whatever_they_hear_first(
         writes in proptest::collection::vec((0usize..3, 0usize..40, 0u64..4, 0u64..3), 1..120),

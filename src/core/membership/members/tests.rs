@@ -65,7 +65,8 @@ fn former_lives_of_ourselves_are_no_peers_and_a_newer_one_supersedes_us() {
         Duration::ZERO,
     );
     assert_eq!((peer_names(&view).len(), view.superseded), (0, true));
-    // One that is gone, or goes, supersedes nobody: after a clock was set back a former life seems newer.
+    // A dead or leaving incarnation does not supersede this one. After the clock was set back, an earlier incarnation can
+    // appear newer.
     let gone = vec![member_report("me", 5, true), member_report("me", 6, false)];
     assert!(
         !new_member_table()
@@ -152,7 +153,7 @@ fn frames_are_of_the_newest_version_that_every_live_node_takes_in() {
     };
     assert_eq!(version(Vec::new()), 2);
     assert_eq!(version(vec![announcing("b", true, Some(3))]), 2);
-    // The first release announced nothing.
+    // Nodes of the first release announce no frame version.
     assert_eq!(
         version(vec![announcing("b", true, Some(2)), announcing("c", true, None)]),
         1
@@ -183,14 +184,14 @@ fn a_crashed_node_is_retained_and_contacted_for_ten_minutes() {
     let left = with_presence(member_report("c", 1, false), Presence::Left);
     let seen = vec![member_report("me", 5, true), member_report("b", 1, false), left];
     table.build_cluster_view(seen, second);
-    // Membership has forgotten both.
+    // The membership protocol no longer reports node b or node c.
     let later = |table: &mut MemberTable, at| {
         let view = table.build_cluster_view(vec![member_report("me", 5, true)], at);
         (view.members.len(), view.missing().count())
     };
     assert_eq!(later(&mut table, 600 * second), (3, 1));
     assert_eq!(later(&mut table, 601 * second), (1, 0));
-    // Its next life is back.
+    // Node b restarts with a new generation.
     table.build_cluster_view(vec![member_report("b", 1, false)], 700 * second);
     let view = table.build_cluster_view(vec![member_report("b", 2, true)], 701 * second);
     assert_eq!((view.members.len(), view.missing().count()), (2, 0));

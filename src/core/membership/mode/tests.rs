@@ -70,7 +70,8 @@ impl Node {
         self.announcements.push(next);
     }
 
-    /// Without shares, a window in bounded mode admits nothing.
+    /// Returns whether the node treats the window as bounded. The test detects this by a denial: a bounded window without
+    /// shares admits nothing.
     fn is_window_bounded(&self, rule: usize, start: UnixMillis) -> bool {
         let charge = Charge {
             rule,
@@ -106,7 +107,7 @@ fn the_newest_mode_wins_in_whatever_order_it_is_heard() {
         let said = ModeAnnouncement::of(set);
         assert_eq!(said.to_string().parse(), Ok(said));
     }
-    // As the first releases read and write it.
+    // The text has the format that the first releases read and write.
     assert_eq!(ModeAnnouncement::of(local).to_string(), "1:local");
     assert_eq!("1:local".parse(), Ok(ModeAnnouncement::of(local)));
 }
@@ -117,7 +118,7 @@ fn to_set_again_what_was_set_changes_nothing() {
     let bounded = gossip.next(SyncMode::Bounded, NOW);
     assert_eq!(bounded.from, NOW.plus(BOUNDED_MODE_SWITCH_DELAY));
     assert_eq!(bounded.next(SyncMode::Bounded, NOW.plus(SECOND)), bounded);
-    // What every file says holds on, whoever says it again.
+    // Setting bounded mode when it is already configured does not give it a new start time.
     let configured = ModeVersion::configured(SyncMode::Bounded);
     let said = ModeAnnouncement::of(configured).after_switch(configured.next(SyncMode::Bounded, NOW), NOW);
     assert_eq!(
@@ -139,7 +140,7 @@ fn a_late_node_adopts_the_switch_time_and_commits_from_when_it_learned() {
         bounded.transitions(gossip, late),
         [(SyncMode::Bounded, bounded.from)]
     );
-    // The way back keeps what has begun in bounded mode.
+    // After a switch back to gossip mode, windows that began in bounded mode stay bounded.
     let back = bounded.next(SyncMode::Gossip, NOW.plus(SECOND));
     let late = back.from.plus(BOUNDED_MODE_SWITCH_DELAY);
     assert_eq!(back.transitions(in_time, late), [(SyncMode::Gossip, late)]);
@@ -157,14 +158,14 @@ fn a_joiner_learns_of_the_bounded_windows_before_the_mode_that_it_hears_of() {
             |node: &Node| [0, 10, 20, 30].map(|s| node.is_window_bounded(0, NOW.plus(s * SECOND)));
         assert_eq!(is_bounded(&joiner), [false; 4]);
         joiner.apply_mode(received, NOW.plus(22 * SECOND));
-        // Of windows that start at 0, 10, 20 and 30 s; bounded mode held from 5 to 25 s.
+        // The windows start at 0, 10, 20 and 30 s. Bounded mode applied from 5 to 25 s.
         assert_eq!(is_bounded(&joiner), [false, true, true, false], "{received:?}");
     }
 }
 
-/// Nodes set modes, receive each other's late or never, and join without a mode. A node that committed to bounded mode must
-/// always apply it. If all known nodes committed to it for a window, and so may have taken shares, no node that learns a mode
-/// later may decide that window in another mode.
+/// Nodes set modes, receive each other's modes late or never, and join without a mode. A node that committed to bounded mode
+/// must always apply it. If all known nodes committed to bounded mode for a window, they may have taken shares. A node that
+/// learns the mode later must then also treat that window as bounded.
 #[test]
 fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
     let mut shared_windows = 0;

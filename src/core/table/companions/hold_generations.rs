@@ -1,7 +1,8 @@
 //! Generations of holds (docs/internals/protocol.md, §17).
 //!
-//! Holds and their refunds only grow, so they would reach the largest count although almost nothing is in flight. Before
-//! that, a client's holds move to new rows: those of the next generation, whose number is a replicated register.
+//! The counters of holds and of their refunds only grow, so they would eventually saturate even with few requests in flight.
+//! Before that happens, a client's holds move to a new generation of rows. The current generation number is stored in a
+//! replicated register.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -14,7 +15,8 @@ use crate::table::storage::slot::RowCounts;
 const GENERATION_HASH_MULTIPLIER: u32 = 0x9e37_79b9;
 
 impl CounterTable {
-    /// Converts between the key of a client and that of its current holds, in either direction.
+    /// Converts a client's key to the key of its current generation of holds, or back. The conversion is an XOR, so it works in
+    /// both directions.
     pub(crate) fn xor_current_hold_generation(&self, holds: &RowKey) -> KeyHash {
         xor_generation(holds.key, self.hold_generation(holds))
     }
@@ -56,7 +58,8 @@ fn xor_generation(key: KeyHash, generation: u64) -> KeyHash {
     xor_halves(key, (generation as u32).wrapping_mul(GENERATION_HASH_MULTIPLIER))
 }
 
-/// Returns the register of a row of any generation. Its key consists of the 96 bits that all generations share.
+/// Returns the key of the register that stores the generation number for `holds`. That key consists of the 96 bits that all
+/// generations share.
 #[expect(clippy::cast_possible_truncation, reason = "the low bits")]
 fn generation_register_key(holds: &RowKey) -> RowKey {
     RowKey {

@@ -1,4 +1,4 @@
-//! Reads and writes companion rows (`Companion`), and counts hits regardless of a limit.
+//! Reads and writes companion rows (`CompanionKind`), and counts hits regardless of a limit.
 //!
 //! - `resets`: the rows that count the resets of a client.
 //! - `hold_generations`: the registers that move a client's holds to new rows.
@@ -42,7 +42,7 @@ impl RowCounts {
 }
 
 impl CounterTable {
-    /// Returns the counts of a row, or those that it would start with.
+    /// Returns the counts of a row. If the row does not exist, returns the counts that a new row would start with.
     pub(crate) fn counts_of(&self, key: &RowKey) -> RowCounts {
         self.find_group(key.rule, key.window)
             .map_or_else(RowCounts::default, |group| {
@@ -86,14 +86,14 @@ impl CounterTable {
         }
     }
 
-    /// Returns the role of `rule`, unless no rule has refunds.
+    /// Returns the role of the rows of `rule`. Returns `None` if no rule uses refunds.
     fn role_if_refunds_used(&self, rule: RuleId) -> Option<RowRole> {
         let has_refunds = self.companion_rows_in_use.has_refunds.load(Relaxed);
         has_refunds.then(|| self.policies.role(rule)).flatten()
     }
 
-    /// Returns the costs that responses have reported plus the previous generation's holds; zero unless `key` is a row of
-    /// holds.
+    /// Returns the final costs that responses have reported, plus the hits still held in the previous generation of holds.
+    /// Returns zero unless `key` is a row of holds.
     pub(crate) fn settled_hits(&self, key: &RowKey) -> u64 {
         let Some(RowRole::HeldHitsOf(rule)) = self.role_if_refunds_used(key.rule) else {
             return 0;
@@ -113,7 +113,8 @@ impl CounterTable {
         }
     }
 
-    /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
+    /// Returns the keys of a client's three related rows: holds, settled costs and refunds. Returns `None` unless `key` is a
+    /// row of settled costs or of refunds.
     pub(crate) fn hold_cost_refund_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
         let holds = match self.role_if_refunds_used(key.rule)? {
             RowRole::SettledCosts => {
@@ -140,9 +141,11 @@ impl CounterTable {
         ])
     }
 
-    /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
+    /// Returns the highest count, including refunded hits, that the row of `key` may reach. `available` is the part of the
+    /// limit that applies to the row's window.
     pub(crate) fn gross_hits_max(&self, key: &RowKey, available: u64) -> u64 {
-        // A response counts its cost before it refunds its hold, so this order never misses both.
+        // Read the refunds before the settled costs. A response counts its cost before it refunds its hold, so this order sees
+        // at least the hold or the cost.
         let refunded = self.refunded_hits(key);
         (available + refunded)
             .saturating_sub(self.settled_hits(key))
@@ -268,7 +271,7 @@ impl CounterTable {
         &self.companion_rows_in_use.level_length_classes
     }
 
-    /// Returns the row of `key`, creating it if necessary. `now` may be stale: the start of a long request.
+    /// Returns the row of `key`, creating it if necessary. `now` may be in the past, such as the start time of a long request.
     fn find_or_insert_for_request(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
         let now = now.max(self.last_recorded_time().min(key.window.end));
         let group = self.find_or_create_group(key.rule, key.window, GroupCreationCause::LocalRequest, now)?;

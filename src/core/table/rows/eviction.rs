@@ -1,8 +1,8 @@
 //! Makes room in a full table (docs/internals/adr/0048).
 //!
-//! Rows of ended windows go first. Otherwise the victim is a small count of one of the largest groups, so the keys of one
-//! rule do not displace those of a smaller one. Rows of bounded groups cannot be evicted. If they fill the table, other
-//! groups draw on a reserve of slots.
+//! Rows of ended windows are evicted first. If there are none, a row with a small count is evicted from one of the largest
+//! groups, so a rule with many keys does not displace a rule with few. Rows in bounded mode cannot be evicted. If such rows
+//! fill the table, other groups use a reserve of slots.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -15,8 +15,10 @@ use crate::table::storage::group::{GroupGuard, RowGroup};
 use crate::table::storage::index::{BucketPair, IndexEntry};
 use crate::table::storage::slot::{RowCounts, SlotState};
 
-/// The number of slots sampled besides those in the key's index buckets. In a full table four fifths of them have a row, and
-/// the smallest of 25 is among the smallest 3% at the median.
+/// The number of slots sampled for an eviction, in addition to those in the new key's index buckets.
+///
+/// In a full table, about 25 of these slots hold a row. In the median case, the smallest of 25 rows is among the smallest 3% of
+/// all rows.
 const EVICTION_SAMPLE_SLOTS: u32 = 32;
 
 /// A live row without reservations.
@@ -48,7 +50,8 @@ type Candidates = SmallVec<[Candidate; 48]>;
 #[derive(Clone, Copy)]
 struct Victim {
     slot: u32,
-    /// Whether the row's window is current and its group is at most half as large as the largest.
+    /// Whether the row should be spared if possible. This is true if its window is current and its group has at most half as
+    /// many rows as the largest group.
     is_in_protected_group: bool,
 }
 
@@ -66,12 +69,12 @@ impl Rows {
             }
             match victim {
                 Some(victim) if self.evict(victim.slot, now) => {
-                    // The new row replaces the victim in the `live` count.
+                    // The new row replaces the victim, so `live_count` does not change.
                     self.slots[victim.slot].vacate();
                     return true;
                 }
                 None if group.has_bounded_mode_rows() => return false,
-                // The rows of this group can be too few to appear in every sample.
+                // Retry with a new sample. If evictable rows are rare, one sample can miss all of them.
                 _ => {}
             }
         }
@@ -89,16 +92,16 @@ impl Rows {
         victim.is_some()
     }
 
-    /// Takes one row from the reserve, an eighth of the capacity. A group may do so only while it is smaller than the remaining
-    /// reserve, so no group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
+    /// Takes capacity for one row from the reserve, which is an eighth of the table's capacity. Succeeds only while `group` is
+    /// smaller than the remaining reserve, so no single group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
     fn take_spare_slot(&self, group: &RowGroup) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
         self.live_count.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
-    /// Chooses a victim, preferring rows that no request waits for. Only victims are checked with the watcher, which takes a
-    /// lock.
+    /// Chooses a row to evict, preferring rows without waiting requests. Checking for waiting requests takes a lock, so only
+    /// the chosen row is checked, not every candidate.
     fn choose_idle_victim(&self, candidates: &mut [Candidate], new_group: &RowGroup) -> Option<Victim> {
         loop {
             let victim = self.choose_victim(candidates, new_group)?;
@@ -117,7 +120,8 @@ impl Rows {
         let current = candidates.iter().filter(|row| row.is_window_current);
         let largest = current.map(|row| row.group_rows).fold(new_group.len(), u32::max);
         let is_small = |rows: u32| rows <= largest / 2;
-        // Pinned rows cannot be evicted, so they may not displace the last quarter of the table.
+        // Bounded mode rows are pinned (not evictable). A new one may evict another row only while pinned rows fill less than
+        // three quarters of the table.
         let may_displace =
             !new_group.has_bounded_mode_rows() || pinned_row_count(candidates) < self.rows_max / 4 * 3;
         let allowed = |row: &&Candidate| !row.is_window_current || may_displace && !row.is_pinned;
@@ -217,7 +221,7 @@ impl Rows {
     }
 }
 
-/// Returns the size of the bounded groups among `candidates`.
+/// Returns the total number of rows in the bounded mode groups that appear in `candidates`.
 fn pinned_row_count(candidates: &[Candidate]) -> u32 {
     let pinned = candidates.iter().filter(|row| row.is_pinned);
     let mut groups: SmallVec<[_; 48]> = pinned.map(|row| (row.group_index, row.group_rows)).collect();

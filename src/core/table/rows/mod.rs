@@ -59,7 +59,7 @@ pub(super) struct Rows {
     rows_max: u32,
     /// Rows of windows that ended by this time (Unix milliseconds) receive no tokens.
     token_window_cutoff_ms: AtomicU64,
-    /// The range of window ends that [`Rows::retain_ended_windows`] exempts from sweeps.
+    /// The lower bound of the range of window end times that [`Rows::retain_ended_windows`] exempts from sweeps.
     retained_window_end_min: AtomicU64,
     retained_window_end_max: AtomicU64,
     evicted_count: AtomicU64,
@@ -85,9 +85,9 @@ pub(crate) enum InsertError {
     Full,
 }
 
-/// The most races that an insertion may lose before it fails.
+/// The maximum number of times that an insertion retries after a race with another thread.
 const INSERT_RETRIES_MAX: u32 = 64;
-/// The most rows of a table: the range of an index entry's slot number, with one bit to spare.
+/// The maximum number of rows in a table. Slot numbers then fit in an index entry, with one bit to spare.
 const ROWS_MAX: u32 = 1 << 29;
 
 impl Rows {
@@ -338,8 +338,10 @@ impl Rows {
 
     // Tokens. The module documentation states their invariant.
 
-    /// Returns whether rows of `group` may receive tokens, which requires that no row with tokens has been removed. Also pins
-    /// the group's rows until its window ends.
+    /// Returns whether rows of `group` may receive tokens. They may not once a bounded mode row has been removed from a window
+    /// that ends at the same time or later.
+    ///
+    /// Also protects the group's rows from eviction until its window ends.
     pub(super) fn may_have_tokens(&self, group: &RowGroup) -> bool {
         group.mark_bounded_mode();
         group.window.end.0 > self.token_window_cutoff_ms.load(SeqCst)
@@ -486,8 +488,9 @@ impl Rows {
         let row = &self.slots[slot];
         let fingerprint = row.fingerprint();
         let buckets = self.index.buckets_of(fingerprint);
-        // This lookup lies between reading `state` and marking the row dead, which fails if the row changed in between. So the
-        // entry belongs to this row and is confirmed, and only the thread that marks the row dead clears it.
+        // The index entry is looked up after `state` was read and before the row is marked dead. Marking fails if the row
+        // changed in between. If it succeeds, the entry therefore belongs to this row and is confirmed. Only the thread that
+        // marks the row dead clears the entry.
         let Some(position) = self.index.position_of(buckets, slot) else {
             return false;
         };

@@ -1,7 +1,7 @@
-//! A counting filter of the clients that were reset. `decide/resets.rs` explains resets.
+//! A counting filter of the clients whose counts were reset. `decide/resets.rs` explains resets.
 //!
-//! Without resets, it costs a decision one relaxed load. With resets it costs two, and only clients that were reset or share a
-//! cell with one need a table lookup.
+//! The filter costs each decision one relaxed load if no reset is active, and two otherwise. A table lookup is needed only for
+//! a client that was reset, or that shares a filter cell with such a client.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -10,10 +10,12 @@ use weir_rules::KeyHash;
 
 /// The number of cells (4 KiB). With a hundred resets, one client in ten is a false positive.
 const FILTER_CELL_COUNT: usize = 1024;
-/// The most active resets. Hundreds a day would indicate a script, and each one is exempt from eviction.
+/// The maximum number of active client resets. A bound is needed because reset rows are never evicted. It is far above manual
+/// use: even hundreds of resets a day would indicate a script.
 const ACTIVE_RESETS_MAX: u32 = 4096;
 
-/// The number of active resets, in total and per cell, which the client's key selects.
+/// A counting filter of the clients whose counts were reset. It counts the active resets in total and per cell. A client's key
+/// selects its cell.
 pub(crate) struct ResetFilter {
     active_resets: AtomicU32,
     reset_counts_by_cell: Box<[AtomicU32]>,

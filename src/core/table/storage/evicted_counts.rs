@@ -11,21 +11,22 @@ use std::sync::atomic::Ordering::SeqCst;
 use super::slab::{Slab, Zeroable};
 
 const ENTRIES_PER_BUCKET: usize = 15;
-/// One bucket for this many rows of the group: 32 bytes per row. With three times as many keys as rows, one bucket in
+/// The number of group rows per bucket, which costs 32 bytes per row. With three times as many keys as rows, one bucket in
 /// 2,000 overflows.
 const GROUP_ROWS_PER_BUCKET: usize = 2;
 const BUCKETS_MIN: usize = 64;
 
-/// An entry is `count:16 | tag:16`, so entries are ordered by count, and zero is vacant.
+/// The width of an entry's tag. The layout is `count:16 | tag:16`, so entries are ordered by count. A zero entry is vacant.
 const TAG_BITS: u32 = 16;
 const TAG_MASK: u32 = (1 << TAG_BITS) - 1;
-/// Counts are floating-point numbers: exact below 2,048, and rounded up by at most 0.1% above.
+/// The mantissa width of the floating-point format of counts. Counts below 2,048 are exact, and larger ones are rounded up by
+/// at most 0.1%.
 const COUNT_MANTISSA_BITS: u32 = 10;
 
 #[repr(C, align(64))]
 struct Bucket {
     tagged_counts: [AtomicU32; ENTRIES_PER_BUCKET],
-    /// The highest encoded count that has left `entries`.
+    /// The highest encoded count that was dropped from `tagged_counts` for lack of room.
     floor: AtomicU32,
 }
 
@@ -57,7 +58,7 @@ impl EvictedCounts {
                 .expect("a bucket has entries");
             let overflows = old != 0 && !has_tag(old, tag);
             if overflows {
-                // Before the entry is replaced: a reader that misses the entry then sees the floor.
+                // Raise the floor before replacing the entry, so that a reader that misses the entry sees the new floor.
                 bucket.floor.fetch_max(old.min(new) >> TAG_BITS, SeqCst);
             }
             if new <= old || word.compare_exchange(old, new, SeqCst, SeqCst).is_ok() {

@@ -78,13 +78,13 @@ impl RowGroup {
         self.index
     }
 
-    /// Returns the counts that a new row starts with: at least the total at which it was evicted.
+    /// Returns the initial counts of a new row. If the key was evicted earlier, they are at least its total at that time.
     ///
-    /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
-    /// own hits they would count once per node.
+    /// Except in local mode, inherited hits are stored as peer hits, which are never replicated. Every node inherits the same
+    /// hits, so replicating them as local hits would count them once per node.
     pub(crate) fn counts_from_evicted_row(&self, fingerprint: u128) -> RowCounts {
         let hits = self.evicted_counts.get().map_or(0, |evicted| {
-            // Holds and refunds only make sense as a pair, so they are never taken from other keys.
+            // Holds and refunds are only valid as a pair, so a companion row never inherits the count of another key.
             if self.rule.is_companion() {
                 evicted.recorded_count(fingerprint)
             } else {
@@ -192,7 +192,7 @@ impl Deref for GroupGuard {
     }
 }
 
-/// The cause for creating a group. The last eighth of the groups is reserved for the decisions of this node.
+/// The reason for creating a group. The last eighth of the group capacity is reserved for local requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupCreationCause {
     /// A decision of this node.
@@ -215,7 +215,8 @@ pub(crate) struct RowGroups {
     used_count: AtomicU32,
 }
 
-/// The most groups at once. A thousand rules of four windows each need 8,000 at a window boundary.
+/// The maximum number of groups at one time. For scale, 1,000 rules with four windows each need 8,000 groups at a window
+/// boundary.
 pub(crate) const GROUPS_MAX: u32 = 1 << 15;
 /// The number of shards. A change copies one shard, so sharding keeps changes cheap with many rules.
 const SHARD_COUNT: usize = 64;
@@ -238,8 +239,10 @@ impl RowGroups {
         self.used_count.load(Acquire)
     }
 
-    /// Returns the group with this index. If the caller read the index from a live row that is still live after this call, the
-    /// result is that row's group, because a group with rows is never closed.
+    /// Returns the group with this index.
+    ///
+    /// To get the group of a row, read the index from the live row, call this method, and check that the row is still live.
+    /// This works because a group that has rows is never closed.
     pub(crate) fn get_by_index(&self, index: u32) -> Option<GroupGuard> {
         let chunk = self.by_index.get((index / GROUPS_PER_CHUNK) as usize)?.get()?;
         let group = chunk[(index % GROUPS_PER_CHUNK) as usize].load();
@@ -350,8 +353,8 @@ impl RowGroups {
         };
         let one_more = |used: u32| (used < most).then(|| used + 1);
         self.used_count.fetch_update(AcqRel, Acquire, one_more).ok()?;
-        // `used` counts the threads that hold or are about to hold an index, so one is left. It may not be back in the queue
-        // yet.
+        // Incrementing `used_count` has reserved an index for this thread. Spin, because a released index may not be back in
+        // the free queue yet.
         loop {
             let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
             let reused = self.free_indices.pop();

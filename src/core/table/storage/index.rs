@@ -70,8 +70,10 @@ pub(crate) struct RowIndex {
 }
 
 impl RowIndex {
-    /// Returns an index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
-    /// buckets full, and cause an eviction below the capacity.
+    /// Returns an index that is a quarter to half full when it holds `rows` rows.
+    ///
+    /// If it were two thirds full, one row in 66,000 would find both of its buckets full. That would cause an eviction before
+    /// the table is at capacity.
     pub(crate) fn new(rows: u32) -> Self {
         let buckets = (rows as usize * 2)
             .div_ceil(ENTRIES_PER_BUCKET)

@@ -10,15 +10,17 @@ use weir_rules::{UnixMillis, Window};
 const WINDOW_LENGTH_CLASS_COUNT: usize = 9;
 const SHORTEST_WINDOW_LENGTH_MS: u64 = 64_000;
 
-/// A level is stored as `version:16 | time:24`. A version above zero begins an epoch, and encodes its start in units of 2⁻¹⁵ of
-/// the class's length. The upper half of the versions is for epochs that follow each other more quickly.
+/// The width of the time field of a token bucket's level, which is stored as `version:16 | time:24`.
+///
+/// A nonzero version begins a new epoch. It encodes the epoch's start in units of 2⁻¹⁵ of the window class's length. The upper
+/// half of the version range leaves room for epochs that are less than one unit apart.
 pub(crate) const TIME_BITS: u32 = 24;
 pub(crate) const TIME_MAX: u64 = (1 << TIME_BITS) - 1;
 pub(crate) const LEVEL_VERSION_MAX: u64 = 0xffff;
 pub(crate) const LEVEL_EPOCH_START_BITS: u32 = 15;
 
-/// The scale of a level's eviction priority. A bucket fills in 1/8 to 1/2 of its window, so an empty one ranks like 8 to 32
-/// hits.
+/// The factor that makes the eviction priority of a token bucket's level comparable to a hit count. A bucket fills in 1/8 to
+/// 1/2 of its window, so an empty bucket ranks like a row with 8 to 32 hits.
 const LEVEL_EVICTION_PRIORITY_SCALE: u64 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,8 +47,10 @@ impl WindowLengthClass {
     }
 }
 
-/// The time until which each class may hold registers of one kind. Readers search all classes in use, so a ban survives a
-/// change of its duration, and a level survives a change of the burst.
+/// For each window length class, the time until which it may hold bans or token bucket levels.
+///
+/// Readers search all classes in use. A ban is therefore still found after the ban duration changes, and a level after the
+/// burst changes.
 #[derive(Default)]
 pub(crate) struct LengthClassesInUse([AtomicU64; WINDOW_LENGTH_CLASS_COUNT]);
 
@@ -82,6 +86,6 @@ pub(crate) fn bucket_level_eviction_priority(window: Window, value: u64, now: Un
 }
 
 pub(crate) fn bucket_full_at(window: Window, value: u64) -> UnixMillis {
-    // At most 24 and 35 bits.
+    // The factors have at most 24 and 35 bits, so the product cannot overflow.
     UnixMillis(window.start.0 + (((value & TIME_MAX) * (window.end.0 - window.start.0)) >> TIME_BITS))
 }

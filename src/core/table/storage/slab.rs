@@ -31,8 +31,8 @@ impl<T: Zeroable> Slab<T> {
             assert!(align_of::<T>() >= align_of::<u64>() && size_of::<T>() > 0);
             assert!(!std::mem::needs_drop::<T>());
         };
-        // Asking for the alignment of `u64` and aligning by hand keeps the allocator on `calloc`, which
-        // leaves fresh pages alone; for larger alignments std allocates and then writes zeros.
+        // Request only the alignment of `u64`, and align manually. The allocator then uses `calloc`, which does not touch
+        // fresh pages. For larger alignments, std allocates and then writes zeros.
         let bytes = len
             .checked_mul(size_of::<T>())
             .and_then(|bytes| bytes.checked_add(align_of::<T>()));

@@ -47,8 +47,8 @@ const RESERVED_HITS_MAX: u64 = 0x3fff;
 const LIVE_AND_EPOCH_MASK: u64 = 0x3ff;
 const EPOCH_MASK: u32 = 0x1ff;
 const LIVE_FLAG: u64 = 1;
-/// The highest local count of a row. Each token transfer adds to `own`, so it can exceed the limit. Once it reaches this value,
-/// further tokens are unusable.
+/// The maximum local count (`own`) of a row. Tokens granted to peers add to that count, so it can exceed the rate limit. Once
+/// the count reaches this maximum, the row cannot use further tokens.
 pub(crate) const LOCAL_COUNT_MAX: u64 = (1 << (64 - LOCAL_COUNT_SHIFT)) - 1;
 
 const _: () = assert!(
@@ -56,8 +56,8 @@ const _: () = assert!(
     "a limit and an allowance fit; what is counted beyond them stops at the most that does"
 );
 
-/// Returns the amount that `hits` add to `pending`. If they exceed the field, they reserve the whole row, which blocks all
-/// other decisions until this one ends.
+/// Returns `hits`, capped at the maximum of the state word's `pending` field. Reserving that maximum blocks all other decisions
+/// on the row until this decision ends.
 #[inline]
 fn capped_reserved_hits(hits: Hits) -> u64 {
     u64::from(hits.get()).min(RESERVED_HITS_MAX)
@@ -122,10 +122,12 @@ pub(crate) struct RowCounts {
     pub(crate) packed_lease: u64,
 }
 
-/// Marks a lease in the `allowance` word: `leased:1 | others:14 | ceiling:40`.
+/// The flag that marks the value of `tagged_allowance_or_lease` as a lease. The layout is then `leased:1 | peer_hits:14 |
+/// ceiling:40`.
 const LEASE_FLAG: u64 = 1 << (EPOCH_TAG_SHIFT - 1);
 const PEER_HITS_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
-/// The largest total of other nodes in a lease. It matters only for small limits; above it, replicated counts are close enough.
+/// The largest peer hit count that a packed lease can store. This count matters only for small limits. For larger counts, the
+/// replicated values are accurate enough.
 const LEASE_PEER_HITS_MAX: u64 = (LEASE_FLAG - 1) >> PEER_HITS_SHIFT;
 
 fn pack_lease(lease: Lease) -> u64 {
@@ -174,7 +176,8 @@ impl RowCounts {
         )
     }
 
-    /// Returns whether `count` local hits are well within an implicit lease.
+    /// Returns whether `count` local hits are well below the ceiling that applies without an explicit lease. Returns false if
+    /// the row has an explicit lease.
     #[inline]
     pub(crate) fn is_far_from_limit(self, count: u64, room: u64, nodes: u64) -> bool {
         self.packed_lease == 0
@@ -204,8 +207,8 @@ pub(crate) enum CountMode {
     Reserve,
 }
 
-/// The storage of one row. `peers`, `published` and `allowance` carry the epoch in their top nine bits, so that a late store
-/// for a previous row does not affect the current one.
+/// The storage of one row. The `tagged_*` fields carry the row's epoch in their top nine bits, so a late store for a previous
+/// row does not affect the current row.
 #[repr(C, align(64))]
 pub(crate) struct Slot {
     state: AtomicU64,
@@ -228,7 +231,7 @@ const _: () = assert!(size_of::<Slot>() == 64, "one cache line a row");
 #[expect(unsafe_code, reason = "zero is an empty slot")]
 unsafe impl Zeroable for Slot {}
 
-/// `published` holds the time of the last hit of a sliding window above its count.
+/// The bit offset of a sliding window's last hit time in `tagged_published_hits`. The lower bits hold the published count.
 const LAST_HIT_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
 pub(crate) const LAST_HIT_OFFSET_MAX: u64 = TAGGED_VALUE_MAX >> LAST_HIT_SHIFT;
 
@@ -238,7 +241,8 @@ const EVICTION_COUNT_FLAG: u32 = 1 << 31;
 const EPOCH_TAG_SHIFT: u32 = 55;
 const TAGGED_VALUE_MAX: u64 = (1 << EPOCH_TAG_SHIFT) - 1;
 
-/// The offset that encodes the signed sum in `peers`, so that words of one epoch are ordered like their values.
+/// The bias added to the signed sum in `tagged_peer_hits`. Within one epoch, the unsigned words then compare in the same order
+/// as the sums.
 const PEER_SUM_BIAS: i64 = 1 << (EPOCH_TAG_SHIFT - 1);
 
 fn encode_peer_sum(sum: i64) -> u64 {
@@ -578,7 +582,8 @@ impl Slot {
         self.tagged_published_hits.load(Acquire) >> LAST_HIT_SHIFT & LAST_HIT_OFFSET_MAX
     }
 
-    /// Raises the time of the last hit. If the row was just evicted, its successor may carry one hit more.
+    /// Raises the recorded time of the last hit to `time`. If the row was just evicted, this may update the next row in the
+    /// slot, which may then carry one extra hit into its next window.
     pub(crate) fn raise_last_hit_offset(&self, time: u64) {
         let time = time.min(LAST_HIT_OFFSET_MAX) << LAST_HIT_SHIFT;
         update_if_epoch_matches(&self.tagged_published_hits, self.reuse_epoch(), |word| {
@@ -605,7 +610,7 @@ fn update_if_epoch_matches(word: &AtomicU64, epoch: u32, change: impl Fn(u64) ->
 /// A request to admit hits in one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RowAdmitRequest {
-    /// The row's fingerprint, from [`super::group::Group::fingerprint`].
+    /// The row's fingerprint, from [`super::group::RowGroup::fingerprint`].
     pub(crate) fingerprint: u128,
     /// The hits to admit.
     pub(crate) hits: Hits,

@@ -13,18 +13,19 @@ use super::slot::{Slot, SlotState};
 
 pub(crate) struct SlotArray {
     slots: Slab<Slot>,
-    /// The number of slots in use: a power of two up to `base`, or all slots. It grows with the number of rows, so that few
-    /// rows touch few pages.
+    /// The number of slots in use: a power of two up to `power_of_two_len`, or all slots. It grows with the number of rows, so
+    /// a mostly empty table touches few memory pages.
     active_range_len: AtomicU32,
     /// The largest power of two that does not exceed the number of slots.
     power_of_two_len: u32,
-    /// The fraction of rows, in units of 2^-16, whose home is beyond `base` once all slots are in use.
+    /// The fraction of rows, in units of 2^-16, whose home slot is beyond `power_of_two_len` once all slots are in use.
     extra_slots_fraction: u16,
 }
 
 /// The number of slots in use in a new table: 128 KiB.
 const ACTIVE_RANGE_LEN_MIN: u32 = 2048;
-/// The most slots probed for a vacant one. At most four fifths are taken, so all probes fail once in 10^12.
+/// The maximum number of probes in a search for a vacant slot. At most four fifths of the slots are taken, so about one search
+/// in 10^12 fails.
 const VACANT_SLOT_PROBES_MAX: u32 = 128;
 
 impl SlotArray {
@@ -71,8 +72,10 @@ impl SlotArray {
         ]
     }
 
-    /// Selects a pair of slots within `range` from two parts of a fingerprint. All ranges but the last are powers of two. The
-    /// extra slots of the last take a proportional share of the rows, so that most rows keep their home.
+    /// Maps two parts of a fingerprint to a pair of slots among the first `range` slots.
+    ///
+    /// `range` is a power of two until it grows to cover the whole array. That last step moves only a proportional share of the
+    /// homes to the added slots, so most rows keep their home.
     #[inline]
     fn home_slot_index(&self, range: u32, word: u32, choice: u16) -> u32 {
         let pairs = u64::from(range.max(self.power_of_two_len) - self.power_of_two_len) / 2;
@@ -102,8 +105,10 @@ impl SlotArray {
         (here[0] | here[1]).then_some((home + u32::from(here[1]), state))
     }
 
-    /// Claims a vacant slot for the row of `fingerprint`: a home slot, or else a scattered one, so that regions that filled up
-    /// under a smaller range do not overflow into their neighbors.
+    /// Claims a vacant slot for the row of `fingerprint`, preferably a home slot.
+    ///
+    /// If the home slots are taken, probes scattered slots instead of adjacent ones. Regions that filled up while fewer slots
+    /// were in use therefore do not overflow into their neighbors.
     #[expect(clippy::cast_possible_truncation, reason = "mixes the fingerprint")]
     pub(crate) fn claim_vacant_slot(&self, fingerprint: u128) -> Option<u32> {
         let [home, second_home] = self.home_slots(fingerprint);

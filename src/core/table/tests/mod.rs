@@ -113,7 +113,7 @@ fn any_table_op() -> impl Strategy<Value = TableOp> {
 }
 
 proptest! {
-    /// Below its bound, the table is a map.
+    /// Below its capacity, the table behaves like a map from keys to counts.
     #[test]
     fn the_table_behaves_as_a_map_of_counts(ops in proptest::collection::vec(any_table_op(), 1..300)) {
         const LIMIT: u64 = 20;
@@ -163,7 +163,7 @@ proptest! {
                     while let Some(row) = table.counters.take_changed() {
                         prop_assert!(seen.insert(table.counters.view(row).unwrap().key.key), "handed out twice");
                     }
-                    // A slot that changed hands while in the list may be handed out for its new row.
+                    // Extra rows are allowed: a slot that was reused while it was listed may be returned for its new row.
                     prop_assert!(dirty.drain().all(|n| seen.contains(&nth_key_hash(n))));
                 }
             }
@@ -176,7 +176,7 @@ proptest! {
         prop_assert_eq!(rows, model.into_iter().map(|(n, counts)| (nth_key_hash(n), counts)).collect());
     }
 
-    /// Whatever is evicted and comes back, no key is ever admitted beyond its limit.
+    /// No key is admitted beyond its limit, even if its row is evicted and recreated.
     #[test]
     fn a_table_far_too_small_denies_early_and_never_late(
         offers in proptest::collection::vec((0u64..2_000, 1u32..4), 1..4_000),
@@ -199,7 +199,7 @@ proptest! {
         prop_assert!(table.counters.live_rows() <= 64);
     }
 
-    /// The flat form of a counter is the replicated type.
+    /// A row's local count and sum of peer counts add up to the value of the equivalent G-Counter.
     #[test]
     fn own_count_and_peers_sum_equal_a_gcounter(
         steps in proptest::collection::vec((0u8..4, 1u32..5, any::<bool>()), 1..100),
@@ -212,7 +212,7 @@ proptest! {
                 assert!(admitted_counts(table.try_admit(1, hits, Limit::MAX)).is_some());
                 merged.apply(merged.inc_many(0, u64::from(hits)));
             } else {
-                // A peer's row arrives: larger, or an old one once more.
+                // Receive a peer's count, which is either a larger value or a stale one.
                 let known = rows.entry(replica).or_default();
                 let told = if merge { *known + u64::from(hits) } else { known.saturating_sub(u64::from(hits)) };
                 let mut other = GCounter::new();
@@ -273,7 +273,7 @@ fn under_eviction_by_eight_threads_no_key_passes_its_limit_and_the_index_stays_w
     let table = TestTable::new(64);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
     run_on_threads(|at| {
-        // Some forget rows meanwhile that have counted nothing, as replication does.
+        // There are more keys than the table can hold, so rows are evicted concurrently.
         for step in 0..20_000u64 {
             let n = (step * 7 + at as u64 * 31 + step * step / 13) % KEYS;
             if admitted_counts(table.try_admit(n, 1, LIMIT)).is_some() {
@@ -364,7 +364,7 @@ fn in_local_mode_an_evicted_key_continues_from_its_own_count() {
         .set_schedules(single_rule_schedules(10, SyncMode::Local));
     for n in 0..200 {
         assert!(admitted_counts(table.try_admit(n, 2, 10)).is_some());
-        // As under `audit_local`.
+        // Store peer hits, which local mode receives when `audit_local` is set.
         table
             .counters
             .store_peers(table.counters.find(&nth_row_key(n)).unwrap(), 7);
@@ -417,7 +417,7 @@ fn the_keys_of_one_rule_displace_no_row_of_a_smaller_rule() {
         flood(10_000..20_000);
         let kept = (0..rows_before + 10).filter(|n| table.counters.find(&other(*n)).is_some());
         assert_eq!(kept.count() as u64, rows_before + 10, "{mode}");
-        // It still gets rows when it outgrows the reserve.
+        // The smaller group can still insert rows after it outgrows the reserve.
         insert(1_000..3_000);
         assert!(table.counters.live_rows() <= 1_024 + 128);
     }

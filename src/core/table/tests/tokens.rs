@@ -106,7 +106,8 @@ fn reserve_then_commit_or_release(table: &TestTable, ledger: &TokenTotals, step:
 #[test]
 fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed() {
     const RAISED_TO: u64 = 9_000;
-    // Neither spenders nor givers take more than about this, so that it does not matter who runs first.
+    // The approximate cap on spent tokens and, separately, on granted tokens. It makes the test independent of which threads
+    // run first.
     const EACH: u64 = RAISED_TO / 3;
     let (table, _) = bounded_mode_table(64, 0);
     let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
@@ -123,7 +124,7 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
                     let allowed = ledger.allowance.load(SeqCst) + 3;
                     ledger.allowance.store(allowed, SeqCst);
                     table.counters.raise_allowance(row, allowed);
-                    // A grant that is told of late lowers nothing.
+                    // A stale, lower allowance has no effect.
                     table.counters.raise_allowance(row, allowed / 2);
                     ledger.is_allowance_final.store(allowed == RAISED_TO, SeqCst);
                 }
@@ -201,7 +202,7 @@ fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
     let row = table.counters.find_or_insert(&nth_row_key(1), NOW).unwrap();
     let done = AtomicBool::new(false);
     let give = || table.counters.take_rights(row, 1).unwrap();
-    // No more threads than cores: both see each right as it comes.
+    // Use no more threads than cores, so that both threads compete for each new token.
     let (one, other) = thread::scope(|scope| {
         let other = scope.spawn(|| {
             let mut given = 0;
@@ -242,7 +243,8 @@ fn what_a_decision_has_reserved_is_not_given_away() {
     );
 }
 
-/// Returns no share to its first caller, but only after the roster has decided concurrently.
+/// A share source that simulates a race. Its first call blocks until the roster has been decided, and then returns a stale
+/// share of zero.
 struct RacingShareSource {
     was_called: AtomicBool,
     decision_barrier: Arc<Barrier>,
@@ -353,16 +355,16 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
     let decided = make(nth_row_key(4));
     let allowance = |row| table.counters.view(row).unwrap().allowance;
     assert_eq!(raise_allowances(&table, 60_000, LIMIT + 4), 2);
-    // Rights that were granted may be more than the limit, for as many were granted away.
+    // An allowance may exceed the limit, because a node can receive tokens to replace those that it granted.
     assert_eq!(
         [rows[0], rows[1], rows[3], decided].map(allowance),
         [LIMIT + 4, LIMIT + 4, 0, 4]
     );
     assert_eq!(raise_allowances(&table, 60_000, 4), 0);
-    // The other is still listed.
+    // The row of the next window is still listed as awaiting its share.
     assert_eq!(raise_allowances(&table, 61_000, 7), 1);
     assert_eq!([rows[0], rows[3], decided].map(allowance), [LIMIT + 4, 7, 4]);
-    // Nor is the one forgotten whose window began before.
+    // The row of the earlier window also still receives its share.
     assert_eq!(raise_allowances(&table, 59_000, 3), 1);
     assert_eq!(allowance(rows[4]), 3);
     #[expect(deprecated, reason = "it was released, and does what it did")]
@@ -388,7 +390,7 @@ fn more_rows_than_can_be_listed_are_all_reached() {
         assert_eq!(view.allowance, expected, "{view:?}");
     });
     assert_eq!(seen, 2 * ROWS);
-    // A later window is listed again.
+    // For a later window, the list of rows awaiting a share is complete again.
     let third = RowKey {
         window: window_starting_at(62_000),
         ..nth_row_key(1)
@@ -403,7 +405,7 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
     for n in 0..64 {
         assert!(admits(&table, n, 1));
     }
-    // Neither a request nor a peer makes room. The next window gets its part of the reserve.
+    // Neither a request nor a peer's row can evict a bounded row. Rows of the next window can use part of the reserve.
     assert_eq!(try_admit(&table, 64, 1), AdmitResult::RowRemoved);
     assert_eq!(
         table.counters.find_or_insert(&nth_row_key(64), NOW),
@@ -413,11 +415,11 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
     assert_eq!(inserted.count(), 4);
     assert!((0..64).all(|n| table.row_view(n).unwrap().own == 1));
     assert_eq!(table.counters.stats().evicted, 0);
-    // Their window over, they do.
+    // The rows can be removed once their window has ended.
     assert_eq!(drain_tokens(&table, 1), 2);
     let end = table.group.window.end;
     assert_eq!(table.counters.sweep_ended(end, u32::MAX), 64);
-    // A thread whose clock reads the former window still is told of no rights: they were spent.
+    // A thread whose clock is still in the ended window gets no tokens, because they were already spent.
     assert_eq!(
         try_admit(&table, 1, 1),
         AdmitResult::Rejected(RowCounts::default())
@@ -440,7 +442,7 @@ fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
         for step in 0..5_000u64 {
             let n = (step * 7 + at as u64 * 31) % KEYS;
             if at == 0 && step % 50 == 49 {
-                // The clock has passed the window's end, but not for everybody.
+                // This thread sees the window as ended, while the other threads still count in it.
                 table.counters.sweep_ended(table.group.window.end, 16);
             } else if admits(&table, n, 1) {
                 admitted[n as usize].fetch_add(1, SeqCst);
@@ -472,7 +474,7 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
     assert_eq!(table.row_view(1).unwrap().peers, 4);
     table.counters.forget(row);
     assert_eq!(table.counters.take_rights(row, 1), None);
-    // Until all slots have had another tenant.
+    // Insert enough rows to reuse every slot.
     for n in 0..64 {
         table.counters.find_or_insert(&next_window_row(n), NOW).unwrap();
     }

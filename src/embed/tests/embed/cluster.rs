@@ -217,7 +217,7 @@ async fn start_gateway_and_application() -> (Cluster, RateLimiter) {
     (cluster, limiter)
 }
 
-/// Gives the rule `default` these `limits`, and waits until the application has one with the number `limit`.
+/// Sets `limits` on the rule `default` through a gateway node, and waits until the application's decisions report `limit`.
 async fn set_limits(cluster: &Cluster, limiter: &RateLimiter, limits: &[&str], limit: u64) {
     let admin = cluster.nodes[0].admin_address().to_string();
     let set =

@@ -1,4 +1,4 @@
-//! Mistakes that multiply a limit are reported.
+//! Tests that a node reports misconfigurations that would let the cluster admit a multiple of a limit.
 
 use cluster_tests::{DEADLINE, wait_until};
 use weir_embed::{Builder, Problem, RateLimiter};
@@ -55,7 +55,7 @@ async fn a_node_that_its_only_seed_rejects_is_reported() {
     for limiter in [no_key, other_key, other_id] {
         wait_for_problems(&limiter, &[Problem::NoPeers]).await;
     }
-    // Neither expects a peer.
+    // Neither the seed node nor the local limiter expects a peer, so they report no problem.
     assert_eq!((seed.problems(), local.problems()), (vec![], vec![]));
 }
 

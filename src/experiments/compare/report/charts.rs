@@ -101,7 +101,7 @@ pub(crate) fn draw_admitted_requests(
             "admitted in current window"
         };
         draw_axes(&mut chart, "seconds", counted)?;
-        // Behind the areas, so that the nodes keep the colors of the legend.
+        // Draw the fault intervals first, behind the nodes' areas, so that those areas keep the colors of the legend.
         for times in fault_intervals(run.mode, faults, duration) {
             let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), y_max)];
             chart.draw_series([Rectangle::new(corners, FAULT_COLOUR.mix(0.35).filled())])?;
@@ -312,7 +312,7 @@ mod tests {
                 let name = format!("series-{hue}");
                 assert!(contrast(palette[name.as_str()]) >= 3.0, "{name}");
             }
-            // So what is mixed with it only stands out more.
+            // The foreground has high contrast, so mixing a series colour with it only increases that colour's contrast.
             assert!(contrast(palette["ink"]) > 10.0);
         }
         let nodes: BTreeSet<_> = (0..20).map(css_colour).collect();

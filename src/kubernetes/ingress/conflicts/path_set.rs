@@ -110,7 +110,7 @@ impl<'p> PathSet<'p> {
 fn regex_prefix_and_coverage(pattern: &str) -> (String, PrefixCoverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
-    // The pattern of a protected path writes `$` in this form.
+    // In the pattern of a protected path, `$` was rewritten to `(?:%0A)?$`. Undo that before comparing.
     let plain = inner.replace("(?:%0A)?$", "$").replace(r"\.", ".");
     let plain = plain.replace(r"\-", "-").replace(r"\/", "/");
     let ending = plain.trim_start_matches('^').strip_prefix(&prefix);

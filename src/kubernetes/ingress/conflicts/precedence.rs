@@ -1,8 +1,10 @@
-//! Keeps a regular expression from taking the requests of a protected path that another class of the same tenant has on the same host.
+//! Prevents a regex path from taking the requests of a protected path (one with access control). This applies when one tenant
+//! has Ingresses of several classes on the same host.
 //!
-//! The router prefers any regular expression to any prefix, and orders regular expressions by length. That is right among the
-//! Ingresses of one controller, but no controller has ordered those of two. On such a host, each path gets a tier, which precedes
-//! the router's order: a protected path outranks every path that is not below it.
+//! The router prefers any regular expression to any prefix, and orders regular expressions by length. That order is correct for
+//! the Ingresses of one controller, but no order is defined between the Ingresses of two controllers. On such a host, each path
+//! therefore gets a precedence tier, which overrides the router's order. A protected path outranks all paths except its own
+//! subpaths.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +26,7 @@ enum PrecedenceGroup<'i> {
     Namespace(&'i str),
 }
 
-/// The properties of a path that decide its tier.
+/// The properties of a path that determine its precedence tier. A path in a higher tier is matched first.
 pub(crate) struct PathPrecedence<'i> {
     ingress: &'i Ingress<'i>,
     group: PrecedenceGroup<'i>,
@@ -39,7 +41,7 @@ pub(crate) struct PathPrecedence<'i> {
 }
 
 impl<'i> PathPrecedence<'i> {
-    /// Returns `None` for a default backend, which stays in the lowest tier.
+    /// Collects the precedence properties of `entry`. Returns `None` for a default backend, which stays in the lowest tier.
     pub(crate) fn new(ingress: &'i Ingress<'i>, entry: &PathEntry<'i>, matched: &Path) -> Option<Self> {
         let written = &*entry.path?.path;
         let (prefix, is_partial) = match matched {
@@ -72,14 +74,14 @@ impl<'i> PathPrecedence<'i> {
         self.is_regex && self.group != protected.group && self.overlaps(protected)
     }
 
-    /// Whether both may match a request for which `self` is not clearly more specific than `other`.
+    /// Whether `self` and `other` may match the same request without `self` being clearly the more specific path.
     fn overlaps(&self, other: &Self) -> bool {
         other.prefix.starts_with(&self.prefix)
             || (other.is_partial_prefix && self.prefix.starts_with(&other.prefix))
     }
 
-    /// Returns the tier of the longest `protected` path that is a prefix of this one, or the tier just below a protected path
-    /// that it must yield to.
+    /// Returns the precedence tier of this path. Normally that is the tier of the longest `protected` path that is a prefix of
+    /// this path. If a protected path must take precedence, returns the tier just below that path's tier.
     fn tier(&self, protected: &[&Self]) -> usize {
         if self.is_exact {
             return usize::MAX;
@@ -100,7 +102,8 @@ impl<'i> PathPrecedence<'i> {
     }
 }
 
-/// Sets the tiers of `routes` on the hosts that need them, and adds a note to each path that yields to a protected one.
+/// Sets the precedence tiers of `routes` on the hosts that need them. Adds a note to each path that is ranked below a protected
+/// path.
 pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &HostSharingPolicy) {
     let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
     for (
@@ -144,7 +147,7 @@ pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy
         changes.extend(snippets.map(|(index, _)| (index, host.clone(), usize::MAX, None)));
         for (index, claim) in claims {
             let tier = claim.tier(&protected);
-            // A shorter literal path yields to a longer one on any host.
+            // A longer literal path outranks a shorter one even without tiers, so that case needs no note.
             let could_win =
                 |other: &PathPrecedence<'_>| claim.is_regex || claim.prefix.len() >= other.prefix.len();
             let mut others = protected.iter().zip(&protected_tiers);
@@ -157,7 +160,7 @@ pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy
                     claim.path_text, other.path_text, other.ingress.object.name
                 )
             });
-            // Neither of two protected paths in one tier yields, so the router's order picks one access control.
+            // If two protected paths have the same tier, the router's order decides which access control applies.
             let mut others = protected.iter().zip(&protected_tiers);
             let competitor = others.find(|(other, other_tier)| {
                 claim.may_restrict_access && **other_tier == tier && claim.may_bypass(other)

@@ -1,11 +1,12 @@
 //! Restricts the paths of newer namespaces on a host that an older namespace already uses.
 //!
-//! A newer namespace may serve the requests that no older one serves, and add more specific paths below an older namespace's
-//! path that has no access control or limit. A path that an older one covers entirely is dropped. If the router might still
-//! prefer a newer path, as it does with regular expressions, all paths of that namespace get a lower tier, which keeps their
-//! relative order. Where a newer Ingress does take requests from an older one, both get an advisory Event.
+//! A newer namespace may serve the requests that no older namespace serves. It may also add more specific paths below an older
+//! path, if the older path has no access control or limit. A newer path is dropped if an older path covers it entirely. The
+//! router might still prefer a newer path, for example a regular expression. In that case, all paths of the newer namespace get
+//! a lower precedence tier, and keep their relative order. If a newer Ingress does take requests from an older one, both get an
+//! advisory Event.
 //!
-//! The exception is the exact path of an HTTP-01 challenge, which a newer namespace may serve below a protected path too, in a
+//! The exact path of an HTTP-01 challenge is an exception. A newer namespace may serve it even below a protected path, in a
 //! sandbox.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,13 +40,14 @@ struct HostMatch<'d> {
     /// Whether the route also has a match for plain HTTP only, which outranks other regular expressions.
     has_http_match: bool,
     is_rate_limited: bool,
-    /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`isolate_from_browser_origin`].
+    /// Whether this is the exact path of an HTTP-01 challenge, and has no plugin that could undo the effect of
+    /// [`isolate_from_browser_origin`].
     is_acme_solver: bool,
     /// The precedence of the route's namespace on this host. A higher rank wins.
     namespace_rank: isize,
 }
 
-/// The routes of one host, while its namespaces are added oldest first.
+/// The state for ordering the routes of one host. Namespaces are added to it one by one, oldest first.
 struct SharedHost<'d> {
     name: &'d Hostname,
     objects: &'d Objects,
@@ -64,9 +66,9 @@ enum RouteChange {
     Drop404Route,
     AddNote(String),
     SetPrecedenceTier(usize),
-    /// Applies the [`isolate_from_browser_origin`].
+    /// Isolates the route from the host's browser origin; see [`isolate_from_browser_origin`].
     IsolateFromBrowserOrigin,
-    /// The route gets the requests for `path`, which the route at the index `older` matches too.
+    /// Records that the route takes the requests for `path`, although the route at index `older` also matches them.
     ShadowsOlderRoute {
         path: String,
         older: usize,
@@ -142,7 +144,7 @@ pub(crate) fn restrict_newer_paths(
                 isolate_from_browser_origin(route);
                 continue;
             }
-            // The newer namespace that would take all requests loses its routes.
+            // With exclusive hosts, the newer namespace's routes are removed later, so the 404 route must stay.
             RouteChange::Drop404Route if tenancy.has_exclusive_hosts => continue,
             RouteChange::Drop404Route => {
                 route.hostnames.retain(|other| *other != host);
@@ -159,8 +161,8 @@ pub(crate) fn restrict_newer_paths(
     advice
 }
 
-/// Finds the hosts that fall under an older wildcard host of another namespace. Returns each with its oldest Ingress and that
-/// of the nearest wildcard. `hosts` has indexes into `drafts`, by host and tenant.
+/// Finds the hosts that are covered by an older wildcard host of another namespace. Returns tuples of the host, its oldest
+/// Ingress, and the oldest Ingress of the nearest wildcard. `hosts` holds indexes into `drafts`, by host and tenant.
 fn hosts_below_wildcards<'h, 'i, 'o>(
     hosts: &BTreeMap<&'h Hostname, BTreeMap<&str, Vec<usize>>>,
     drafts: &[RouteDraft<'i, 'o>],
@@ -229,7 +231,7 @@ impl<'d> SharedHost<'d> {
             let claims =
                 |one: &&HostMatch<'_>| one.source != RouteSource::DefaultBackend || one.is_restricted();
             let claiming: BTreeSet<_> = entries.iter().filter(claims).map(|one| one.route_index).collect();
-            // Open default backends and the 404 only get what no path of any namespace matches.
+            // Unrestricted default backends and the 404 route get no rank, so they only receive requests that match no path.
             let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
             ranks.extend(claiming.into_iter().map(ranked));
             for mut entry in entries.into_iter().chain(challenges) {
@@ -245,7 +247,7 @@ impl<'d> SharedHost<'d> {
                 changes.push((*index, RouteChange::SetPrecedenceTier(tiers[rank])));
             }
         }
-        // Within one tier, an exact path comes first anyway.
+        // Without tiers, the exact path of a challenge already comes first. With tiers, it needs the top tier.
         if has_any_tier || self.rank_range != (0, 0) {
             let to_top_tier = |index| (index, RouteChange::SetPrecedenceTier(usize::MAX));
             changes.extend(solvers.into_iter().map(to_top_tier));
@@ -297,7 +299,7 @@ impl<'d> SharedHost<'d> {
         newer.is_acme_solver && overlapping.all(|older| self.may_precede(newer, older))
     }
 
-    /// Returns a message if older namespaces take all requests of the route with these `entries`.
+    /// Returns the reason to drop the route with the matches `entries`, if older namespaces take all of its requests.
     fn drop_reason(&self, entries: &[HostMatch<'d>]) -> Option<String> {
         let owners = entries.iter().map(|newer| {
             let takes_all = |older: &&HostMatch<'d>| {
@@ -313,7 +315,8 @@ impl<'d> SharedHost<'d> {
         ))
     }
 
-    /// Returns the rank for the `entries` of one namespace. Prefers 0, which keeps the router's order, if that is safe.
+    /// Returns the precedence rank for one namespace, whose matches are `entries`. Returns 0, which keeps the router's order,
+    /// whenever that is safe.
     fn namespace_rank(
         &self,
         entries: &[HostMatch<'d>],
@@ -352,8 +355,8 @@ impl<'d> SharedHost<'d> {
         self.rank_range.0 - 1
     }
 
-    /// Returns the routes in `entries` that take requests from an older namespace when given the rank `layer`. Skips routes to
-    /// which that namespace delegates authentication.
+    /// Returns the routes in `entries` that would take requests from an older namespace if their rank were `layer`. Skips
+    /// routes that the older namespace uses for authentication.
     fn shadowing_routes(&self, entries: &[HostMatch<'d>], layer: isize) -> BTreeMap<usize, RouteChange> {
         let mut taken = BTreeMap::new();
         for newer in entries {
@@ -386,8 +389,9 @@ impl<'d> SharedHost<'d> {
         is_below && (self.delegates_auth(older, newer) || (is_open && !self.would_intercept_auth(newer)))
     }
 
-    /// Whether `older` relies on `newer` for its logins: the namespace of `newer` has the Service of `auth-url`, or its path
-    /// has that URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
+    /// Whether `older` relies on `newer` for authentication. That is the case if the `auth-url` of `older` points to a Service
+    /// in the namespace of `newer`. It is also the case if the path of `newer` matches that URL or the sign-in page. The
+    /// documented setups of authentik and oauth2-proxy need this.
     fn delegates_auth(&self, older: &HostMatch<'d>, newer: &HostMatch<'d>) -> bool {
         let auth = older.ingress.options.external_auth.as_ref();
         let Some(auth) = auth.filter(|_| newer.paths.prefix != "/") else {
@@ -448,7 +452,8 @@ impl HostMatch<'_> {
     }
 }
 
-/// Keeps `route` from acting in the browser origin of a protected host: it gets no credentials, sets no cookies and runs no scripts.
+/// Isolates `route` from the browser origin of a protected host. The route then receives no credentials, and its responses
+/// cannot set cookies or run scripts.
 fn isolate_from_browser_origin(route: &mut Route<'_>) {
     let origin = route.origin();
     let request = Item::of_json(&origin, &json!({"remove": ["Authorization", "Cookie"]}));

@@ -23,7 +23,8 @@ const ANNOTATION_DEFAULT_KEYS: &[&str] = &[
     "whitelist-source-range",
 ];
 
-/// Other keys that are translated, or that only let ingress-nginx accept annotations.
+/// The other ConfigMap keys that Weir supports. Each is either translated, or only makes ingress-nginx accept certain
+/// annotations.
 const SUPPORTED_KEYS: &[&str] = &[
     "allow-cross-namespace-resources",
     "allow-snippet-annotations",
@@ -42,7 +43,7 @@ const SUPPORTED_KEYS: &[&str] = &[
     "http-redirect-code",
 ];
 
-/// Access controls for all Ingresses that Weir cannot enforce.
+/// The ConfigMap keys that set a global access control that Weir cannot enforce.
 const UNSUPPORTED_ACCESS_KEYS: &[&str] = &[
     "block-referers",
     "block-user-agents",
@@ -76,8 +77,8 @@ pub(crate) struct ControllerDefaults {
     pub(crate) has_empty_allowlist: bool,
 }
 
-/// Returns the current ingress-nginx settings as JSON, or else the last known ones, as a backup in case the standard ConfigMap
-/// is deleted. A new pod reads the backup from the Service of the Ingresses.
+/// Returns a JSON backup of the ingress-nginx settings, for use if the standard ConfigMap is deleted. It holds the current
+/// settings, or else the last known ones. A new pod reads the backup from the Service that all Ingresses share.
 pub(crate) fn settings_backup_json(objects: &Objects, options: &Options) -> Option<String> {
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
@@ -102,7 +103,8 @@ pub(crate) fn settings_backup_json(objects: &Objects, options: &Options) -> Opti
     Some(text.unwrap_or_else(|| BACKUP_TOO_LARGE_MARKER.to_owned()))
 }
 
-/// Returns the data of the ConfigMap, or of its stored copy. Returns `None` if it is missing but may restrict access.
+/// Returns the data of the ConfigMap, or of its backup. Returns `None` if the data is unavailable and might contain access
+/// restrictions.
 fn load_config_map_data(
     objects: &Objects,
     options: &Options,
@@ -187,7 +189,8 @@ impl ControllerDefaults {
     pub(crate) fn annotation_default(&self, name: &str) -> Option<&str> {
         match name {
             "proxy-body-size" => self.get(name).or(Some("1m")),
-            // These defaults make the annotations' table rows apply to every Ingress.
+            // These two global settings act as annotation defaults, so that the annotation table handles them for every
+            // Ingress.
             "denylist-source-range" => self.get(name).or(self.get("block-cidrs")),
             "enable-global-auth" => self.get("global-auth-url").and(Some("true")),
             _ => self.get(name).filter(|_| ANNOTATION_DEFAULT_KEYS.contains(&name)),

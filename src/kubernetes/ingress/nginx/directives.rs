@@ -96,7 +96,7 @@ fn is_ignorable_directive(words: &[String]) -> bool {
     };
 
     match (&**name, arguments) {
-        // These keep clients from forging a header that the backend trusts.
+        // Clearing a header, or setting it from the client certificate, prevents forgery and so cannot be ignored.
         ("proxy_set_header", [header, value]) if !header.eq_ignore_ascii_case("connection") => {
             !(value.is_empty() || value.contains("$ssl_client"))
         }
@@ -179,7 +179,8 @@ const AUTH_SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
     ("x-real-ip", &["$remote_addr"]),
 ];
 
-/// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
+/// Whether an `auth-snippet` is redundant: it only tunes buffers, or sets headers that Weir sends anyway. The snippets of
+/// authentik and Authelia are examples.
 pub(crate) fn is_redundant_snippet(text: &str) -> bool {
     let is_redundant = |directive: &Directive| match directive.words()[..] {
         ["proxy_set_header", name, value] => AUTH_SUBREQUEST_HEADERS

@@ -126,7 +126,7 @@ fn parse_location(modifier: &str, path: &str, block: &[Directive]) -> Option<Loc
     Some(Location {
         modifier: modifier.to_owned(),
         path: path.to_owned(),
-        // Without a backend, nginx looks for a file, and its image has none.
+        // Without a backend, nginx tries to serve a file. Its container image has none, so the default is 404.
         response: returned.unwrap_or(LocationResponse::Status(access.unwrap_or(404))),
     })
 }

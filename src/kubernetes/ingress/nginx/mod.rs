@@ -3,7 +3,7 @@
 //! - `table`: every annotation, and how it is handled.
 //! - `translate`: applies that table to an Ingress.
 //! - `annotations`: looks up annotation values.
-//! - `config_map_yaml`: the controller's defaults.
+//! - `config_map`: the controller's defaults.
 //! - `access`: source address lists and `auth-url`.
 //! - `htpasswd`: basic authentication.
 //! - `limits`: rate, concurrency and body size limits.
@@ -14,7 +14,7 @@
 //! - `headers`: header changes.
 //! - `directives`: parses and classifies nginx directives.
 //! - `snippet`: applies the supported parts of a snippet.
-//! - `locations`: its `rewrite` and `location` directives.
+//! - `locations`: the `rewrite` and `location` directives of a snippet.
 
 mod access;
 mod affinity;

@@ -12,7 +12,8 @@ pub(crate) struct AnnotationGroup {
     pub(crate) handling: AnnotationHandling,
     /// Values that switch the feature off, so that nothing needs to be reported.
     pub(crate) disabling_values: &'static [&'static str],
-    /// A sentence fragment for the manual and, unless the row is supported, for Events.
+    /// A sentence fragment that describes these annotations in the manual. For unsupported annotations, it also appears in
+    /// Events.
     pub(crate) note: &'static str,
 }
 
@@ -20,7 +21,7 @@ pub(crate) struct AnnotationGroup {
 pub(crate) enum AnnotationHandling {
     /// Translated by this function, which runs once if any of the names is set.
     Supported(fn(&Annotations<'_>, &mut IngressOptions)),
-    /// Only tunes nginx, or modifies an annotation that is reported itself.
+    /// Ignored without an Event. The annotation only tunes nginx, or modifies another annotation that is already reported.
     NoEffect,
     /// Ignored, with an Event.
     Ignored,

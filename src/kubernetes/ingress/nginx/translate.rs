@@ -14,7 +14,7 @@ use crate::resources::{Objects, prefixed_annotations};
 /// Annotation prefixes that resemble that of ingress-nginx: its previous prefix, and those of F5's controller.
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
 
-/// Parts of the names of annotations that only older versions of ingress-nginx have.
+/// Substrings that identify annotations that exist only in older versions of ingress-nginx.
 const OBSOLETE_ANNOTATIONS: [&str; 7] = [
     "base-url",
     "global-rate-limit",
@@ -133,7 +133,7 @@ impl Annotations<'_> {
     fn guard_against_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
         let has_list = self.set_on_ingress(allowlist).or(self.get(whitelist)).is_some();
-        // ingress-nginx denies all clients in the first case, even if the ConfigMap has a list.
+        // ingress-nginx denies all clients if `allowlist-source-range` is empty, even if the ConfigMap has a list.
         if is_empty(allowlist) && self.set_on_ingress(whitelist).is_none() {
             options.fail_closed(&format!("`{allowlist}` has no address"));
         } else if !has_list && is_empty(whitelist) {
@@ -147,7 +147,8 @@ impl Annotations<'_> {
         }
         let has_global_auth = self.parse_bool("enable-global-auth") != Some(false)
             && self.global_setting("global-auth-url").is_some();
-        // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
+        // ingress-nginx denies all clients for an empty denylist. It ignores empty `auth-*` annotations, but does not document
+        // that.
         for (name, is_harmless) in [
             ("denylist-source-range", false),
             ("auth-type", false),

@@ -63,7 +63,7 @@ pub(crate) fn translate_timeouts(annotations: &Annotations<'_>, options: &mut In
     ]
     .map(|name| annotations.number(name, options).filter(|seconds| *seconds > 0));
     options.upstream_options.connect_timeout_secs = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
-    // One timeout covers both directions, so its default must not undercut the send timeout.
+    // Weir has one timeout for both reading and sending, so its default must be at least the send timeout.
     let read = read.unwrap_or(READ_TIMEOUT_SECS.max(send.unwrap_or_default()));
     if read != READ_TIMEOUT_SECS {
         options.upstream_options.idle_timeout_secs = Some(read.min(IDLE_TIMEOUT_SECS_MAX));

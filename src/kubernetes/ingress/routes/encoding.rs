@@ -13,8 +13,8 @@ use regex_syntax::hir::{Class, Hir, HirKind};
 
 use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
-/// The maximum number of bytes in a literal path that are valid both raw and percent-encoded. Each doubles the matches, of
-/// which a route can have 64.
+/// The maximum number of bytes in a literal path that a request may send either raw or percent-encoded. Each such byte doubles
+/// the number of matches, and a route can have at most 64 matches.
 const DUAL_ENCODING_BYTES_MAX: usize = 3;
 
 /// The maximum number of matches in one route.
@@ -38,8 +38,8 @@ fn has_two_encodings(byte: u8) -> bool {
     may_appear_percent_encoded(byte) && may_appear_unencoded(byte) && !b"/%".contains(&byte)
 }
 
-/// Percent-encodes the bytes of a literal path that requests must encode. `?` and `#` are encoded only if `is_nginx_class`, and
-/// otherwise remain invalid.
+/// Percent-encodes the bytes of a literal path that requests must encode. `?` and `#` are encoded only if `is_nginx` is true,
+/// and otherwise remain invalid.
 pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
     let spelled = |byte: u8| match byte {
         b' ' | 0x80.. => format!("%{byte:02X}"),
@@ -51,7 +51,8 @@ pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
 
 /// Returns the longest prefix of the percent-encoded `path` that a route can match, or `None` if the whole path is supported.
 pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
-    /// Leaves space for the other encodings within the maximum length of a route's path.
+    /// The maximum length of a literal path. It is below the limit for a route's path, to leave room for longer percent-encoded
+    /// forms.
     const LITERAL_PATH_BYTES_MAX: usize = 1000;
     let has_invalid_escape = normalize_path(path).is_err();
     let is_supported = |byte: u8| {
@@ -91,7 +92,8 @@ pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> 
     literal.iter().flat_map(matches_for_all_encodings).collect()
 }
 
-/// Returns `path`, followed by its other percent-encodings unless it is a regular expression or has too many.
+/// Returns `path`, followed by its other percent-encodings. Returns only `path` if it is a regular expression or has too many
+/// encodings.
 fn path_encodings(path: &Path) -> Vec<Path> {
     let (text, variant): (_, fn(String) -> Path) = match path {
         Path::Exact(text) => (text, Path::Exact),
@@ -154,7 +156,7 @@ pub(crate) fn pattern_for_normalized_paths(pattern: &str, source: PatternSource)
     if pattern.len() > PATTERN_BYTES_MAX {
         return pattern.to_owned();
     }
-    // Like PCRE in nginx, it matches bytes.
+    // Escape non-ASCII bytes, because the pattern must match bytes rather than characters, like PCRE in nginx.
     let escape = |byte: u8| match byte {
         0x80.. => format!(r"\x{byte:02X}"),
         _ => char::from(byte).to_string(),
@@ -177,7 +179,8 @@ pub(crate) fn pattern_for_normalized_paths(pattern: &str, source: PatternSource)
     text
 }
 
-/// Collects a replacement for each part of a pattern that matches one byte, from left to right.
+/// Rewrites a pattern for percent-encoded paths. It scans from left to right, and collects a replacement for each part that
+/// matches one byte.
 struct PatternEditor<'p> {
     pattern: &'p str,
     edits: Vec<(Range<usize>, String)>,
@@ -266,7 +269,7 @@ fn regex_class_members(written: &str) -> Option<[bool; 256]> {
 fn percent_encode_regex_class(written: &str) -> Option<String> {
     let class = regex_class_members(written)?;
     let has_percent = class[usize::from(b'%')];
-    // An encoded slash is data, as in `[^/]+`.
+    // An encoded slash is data rather than a separator, so a class such as `[^/]+` matches it.
     let is_member = |byte: &u8| match byte {
         b'/' => has_percent,
         _ => class[usize::from(*byte)],
@@ -333,8 +336,8 @@ mod tests {
         }
     }
 
-    /// Compares random patterns built from `parts` with their conversions, on random encodings of random paths. `is_correct`
-    /// gets the results of the original and of the conversion.
+    /// Checks that converted patterns agree with the originals. Builds random patterns from `parts`, and tests them on random
+    /// encodings of random paths. `is_correct` receives whether the original matched and whether the converted pattern matched.
     fn fuzz_pattern_conversion(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
         let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
         let mut random = StdRng::seed_from_u64(39);

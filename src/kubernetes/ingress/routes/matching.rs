@@ -12,8 +12,8 @@ use crate::resources::{Problem, unsupported};
 use crate::route_model::{Path, normalize_path, trim_trailing_slash};
 
 impl Ingress<'_> {
-    /// Whether the paths match every percent-encoding of a request. This holds for nginx, and for protected paths, because a
-    /// backend treats `/%40me` as `/@me`.
+    /// Whether the paths of this Ingress must match a request however it is percent-encoded. This is true for ingress-nginx. It
+    /// is also true for protected paths, because a backend treats `/%40me` as `/@me`.
     pub(super) fn matches_decoded_path(&self) -> bool {
         self.options.is_nginx_class || self.may_restrict_access()
     }
@@ -45,7 +45,7 @@ impl Ingress<'_> {
         if entry.host.has_regex_paths && (!is_exact || self.options.is_nginx_class) {
             return Ok(self.regex_match("(?i)", path, notes));
         }
-        // Normalizing it would let it take the requests of another path, which may be protected.
+        // Normalizing a path with these segments would let it take the requests of another path, which may be protected.
         let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
         if is_unreachable && self.options.is_nginx_class && !self.may_restrict_access() {
             return Err(unsupported(format!(
@@ -70,10 +70,11 @@ impl Ingress<'_> {
         Ok((matched, None))
     }
 
-    /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
-    /// and comes with a problem, because its requests would otherwise reach an unprotected path.
+    /// Returns a match for the paths that start with `pattern`. If a protected pattern cannot be compiled, returns a wider
+    /// match on its literal prefix, and a problem. Without that match, its requests would reach an unprotected path.
     fn regex_match(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
-        /// Keeps the widened pattern within the size limit.
+        /// The maximum length of the literal prefix that replaces an invalid pattern. It keeps the replacement within the
+        /// pattern size limit.
         const REGEX_PREFIX_BYTES_MAX: usize = 64;
         let as_written =
             |pattern: &str| format!("{flags}{}", allow_any_suffix(&percent_encode(pattern, false)));
@@ -96,7 +97,7 @@ impl Ingress<'_> {
         let Some(error) = is_restricted.then(|| Pattern::try_new(&regex).err()).flatten() else {
             return (Path::Regex(regex), None);
         };
-        // Kong does not decode reserved characters either, so the other encodings are no reason to close the path.
+        // Kong does not decode reserved characters, so a Kong path can fall back to the pattern as written.
         if self.options.is_kong_class && Pattern::try_new(&as_written(pattern)).is_ok() {
             notes.push(format!(
                 "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"

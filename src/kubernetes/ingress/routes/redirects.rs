@@ -95,8 +95,8 @@ impl Ingress<'_> {
     }
 }
 
-/// Adds a copy of each match that requires plain HTTP. Without it, among regular expressions, the scheme condition of another
-/// path's redirect would outrank `rules`.
+/// Adds a plain-HTTP-only copy of each match in `rules`. Among regular expressions, a match with a scheme condition ranks
+/// higher. Without the copies, the HTTPS redirect of another path would therefore outrank `rules`.
 pub(crate) fn add_plain_http_matches(rules: &mut [Rule]) {
     for rule in rules {
         let matches: Vec<_> = rule.matches.iter().map(Match::for_plain_http).collect();

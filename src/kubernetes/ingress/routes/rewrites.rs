@@ -10,7 +10,8 @@ use crate::ingress::settings::IngressOptions;
 use crate::route_model::Path;
 
 impl IngressOptions {
-    /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
+    /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_target` comes from
+    /// [`Self::rewrite_target_for`].
     pub(crate) fn add_rewrite_settings(
         &self,
         nginx_target: Option<&str>,

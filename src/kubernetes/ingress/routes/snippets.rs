@@ -1,8 +1,8 @@
 //! Turns the rewrites and locations of snippets into routes.
 //!
 //! nginx routes a rewritten request again. Weir cannot, so the translation determines in advance which Ingress path serves the
-//! rewritten request. Unless that is always one path of the same Ingress, the requests are rejected, because they could bypass
-//! an access control.
+//! rewritten request. All rewritten requests must go to a single path of the same Ingress. Otherwise they are rejected, because
+//! they could bypass an access control.
 
 use std::collections::BTreeSet;
 
@@ -172,8 +172,8 @@ impl<'o> Ingress<'o> {
         found.copied().ok_or_else(|| unsupported_rewrite(rewrite, reason))
     }
 
-    /// Whether another snippet rewrite or location of the host may apply after the rewrite at `index`, whose output begins with
-    /// `start`.
+    /// Whether another snippet rewrite or location of the host may apply after the rewrite at `index`. `start` is the beginning
+    /// of the rewritten path.
     fn may_reroute_after_rewrite(&self, index: usize, start: &str, entry: &PathEntry<'_>) -> bool {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         let start = start.to_ascii_lowercase();
@@ -205,8 +205,9 @@ impl<'o> Ingress<'o> {
 
 type PathWithIngress<'p> = (&'p Ingress<'p>, &'p IngressPath);
 
-/// Returns the longest path of the host that matches all requests beginning with `start`, and the other paths that may match
-/// some. If `is_exact`, `start` is the complete request path.
+/// Finds the paths of the host that could serve a request path beginning with `start`. Returns the longest path that matches
+/// all such requests, and the other paths that may match some of them. If `is_exact` is true, `start` is the complete request
+/// path.
 fn candidate_paths<'p>(
     entry: &PathEntry<'p>,
     start: &str,

@@ -86,7 +86,7 @@ impl HeaderChanges {
             && !value.starts_with("$http_")
             && self.apply(name, HeaderChange::Set(value.to_owned())).is_none()
         {
-            // Fails for the headers that a route cannot change either.
+            // The removal fails for headers that a route is not allowed to change.
             let _ = self.apply(name, HeaderChange::Remove);
         }
     }

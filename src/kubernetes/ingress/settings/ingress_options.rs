@@ -51,7 +51,7 @@ pub(crate) struct IngressOptions {
     pub(crate) app_root_redirect: Option<Item>,
     /// The rewritten path that is sent upstream, in which `$1` is the first capture group.
     pub(crate) rewrite_target: Option<String>,
-    /// The rewritten path from nginx's `rewrite-target`. It does not apply to an Ingress path that equals it.
+    /// The rewritten path from nginx's `rewrite-target`. An Ingress path that equals this value is not rewritten.
     pub(crate) nginx_rewrite_target: Option<String>,
     /// Whether the matched part of the path is removed before forwarding.
     pub(crate) strips_path: bool,
@@ -59,10 +59,10 @@ pub(crate) struct IngressOptions {
     pub(crate) regex_prefix: Option<String>,
     /// Additional hosts that serve the same paths.
     pub(crate) host_aliases: Vec<Hostname>,
-    /// Proxy route settings for all requests, and for forwarded requests only.
+    /// Proxy route settings for all requests. `forwarding_settings` holds the settings for forwarded requests only.
     pub(crate) common_settings: Vec<(&'static str, Item)>,
     pub(crate) forwarding_settings: Vec<(&'static str, Item)>,
-    /// Whether the backend uses HTTP/2, and whether it uses TLS.
+    /// Whether the backend uses HTTP/2.
     pub(crate) is_backend_http2: bool,
     pub(crate) is_backend_tls: bool,
     /// Whether the backend is called over TLS when the client connected over TLS.
@@ -79,7 +79,7 @@ pub(crate) struct IngressOptions {
     pub(crate) rate_limit_rules: Vec<(&'static str, Item)>,
     /// The reason for rejecting all requests: an access control that Weir cannot enforce.
     pub(crate) fail_closed_reason: Option<String>,
-    /// The unenforceable annotation that causes all Ingresses with the same host to reject requests.
+    /// The name of an annotation that Weir cannot enforce, if it makes all Ingresses with the same host reject requests.
     pub(crate) host_fail_closed_annotation: Option<String>,
     /// Messages about unsupported annotations.
     pub(crate) warnings: Vec<String>,

@@ -25,8 +25,8 @@ pub(crate) struct ConfigSource {
 }
 
 impl ConfigSource {
-    /// Returns the Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has no namespace, may choose the
-    /// Secret's.
+    /// Returns the name of the Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has no namespace,
+    /// may specify the Secret's namespace.
     pub(crate) fn secret_name(&self, namespace: &str) -> Name {
         let reference = &self.secret_key_ref;
         let namespace = if namespace.is_empty() {

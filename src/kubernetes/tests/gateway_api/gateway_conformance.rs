@@ -161,7 +161,7 @@ fn certificates_are_resolved_as_the_conformance_suite_expects() {
 
 #[test]
 fn listeners_come_and_go_with_their_gateway() {
-    // GatewayModifyListeners and GatewayObservedGenerationBump
+    // Modeled on the conformance tests GatewayModifyListeners and GatewayObservedGenerationBump.
     let gateway = |listeners: &str| {
         format!("- {{kind: Gateway, name: a, spec: {{gatewayClassName: weir, listeners: [{listeners}]}}}}\n")
     };
@@ -210,7 +210,7 @@ fn listeners_come_and_go_with_their_gateway() {
 
 #[test]
 fn a_class_is_accepted_with_its_features_and_follows_its_changes() {
-    // GatewayClassObservedGenerationBump
+    // Modeled on the conformance test GatewayClassObservedGenerationBump.
     let mut cluster = Cluster::new(
         "- {kind: GatewayClass, namespace: '', name: theirs, spec: {controllerName: example.com/other}}",
     );

@@ -334,7 +334,7 @@ fn routes_refer_to_backends_as_the_conformance_suite_expects() {
 
 #[test]
 fn a_request_header_modifier_is_translated_unchanged() {
-    // HTTPRouteRequestHeaderModifier
+    // Modeled on the conformance test HTTPRouteRequestHeaderModifier.
     let cluster = Cluster::new(
         "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}], filters: [
     {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-Set, value: a}, {name: x-set, value: second}],

@@ -58,7 +58,7 @@ fn host_precedence_uses_the_route_hostname_before_intersection() {
             ),
         )
     };
-    // A longer path does not help who says less of the host.
+    // A more specific hostname takes precedence over a longer path.
     let routes = route("one", "'*.com'", "/a/b")
         + &route("two", "'*.example.com'", "/a")
         + &route("three", "b.example.com", "/");
@@ -101,7 +101,7 @@ fn the_older_route_wins_among_equal_matches() {
         cluster.simulate_request("infra_same_80", "a.test/three/x"),
         "infra_two_8080"
     );
-    // What would never be reached is not there: the proxy would refuse it.
+    // Unreachable matches are omitted, because the proxy would reject them.
     let matches = json_array_items(&cluster.config_document["routes"])
         .iter()
         .map(|route| json_array_items(&route["matches"]).len())
@@ -138,7 +138,7 @@ fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
             "URLRewrite",
         ),
         ("timeouts: {request: soon}", "500", "invalid duration `soon`"),
-        // Nobody knows what these would have matched.
+        // These rules have invalid matches, so the requests that they were meant for are unknown.
         (
             "matches: [{path: {type: Fuzzy, value: /broken}}]",
             "infra_two_8080",
@@ -276,7 +276,7 @@ fn grpc_calls_match_by_service_and_method() {
             "{path}"
         );
     }
-    // Of two kinds of routes for one host the older is accepted.
+    // If routes of two kinds use the same host, the older route is accepted.
     assert_eq!(
         cluster.summarize_conditions_of("HTTPRoute b"),
         "same: Accepted=HostnameConflict ResolvedRefs"
@@ -309,7 +309,7 @@ fn the_status_of_other_controllers_is_preserved() {
     );
     cluster.reconcile();
     assert_eq!(cluster.object("HTTPRoute a"), route);
-    // Once the parent is no longer Weir's, only Weir's entry goes.
+    // When the route no longer has a parent that Weir manages, only Weir's status entry is removed.
     route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
     cluster
         .objects

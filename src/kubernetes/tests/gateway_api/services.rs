@@ -46,12 +46,12 @@ fn each_gateway_has_a_service_of_its_own_that_leads_to_ports_of_its_own() {
 fn a_port_of_the_pods_stays_with_its_gateway_and_is_given_to_no_other_while_a_service_has_it() {
     let mut cluster = Cluster::new("");
     let former = service_of_gateway(&cluster, "same")["spec"]["ports"].clone();
-    // One comes that is sorted before all others, and one goes.
+    // Add a Gateway that sorts before all others, and remove another Gateway.
     cluster.upsert_objects("- {kind: Gateway, name: aaa, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP}]}}");
     cluster.objects.remove(Kind::Gateway, &Name::new("infra", "all"));
     cluster.reconcile();
     assert_eq!(service_of_gateway(&cluster, "same")["spec"]["ports"], former);
-    // The Service of the one that went is still there.
+    // The Service of the removed Gateway still exists, so its port is not reused.
     let ports = ["aaa", "all", "backend", "same"]
         .map(|name| service_of_gateway(&cluster, name)["spec"]["ports"][0]["targetPort"].clone());
     assert_eq!(ports, [10_003, 10_000, 10_001, 10_002]);

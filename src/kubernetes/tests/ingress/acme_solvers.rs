@@ -1,4 +1,4 @@
-//! cert-manager's HTTP-01 solver in another namespace than its host.
+//! Tests of cert-manager's HTTP-01 solver when another namespace owns the host.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

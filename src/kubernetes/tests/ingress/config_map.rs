@@ -1,4 +1,4 @@
-//! Deleting the ConfigMap of ingress-nginx, as its uninstall does, never opens an Ingress.
+//! Tests that an Ingress keeps its access restrictions when the ConfigMap of ingress-nginx is deleted, as happens on uninstall.
 
 use serde_json::json;
 

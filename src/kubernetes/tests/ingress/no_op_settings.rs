@@ -77,14 +77,14 @@ fn with_no_op_setting(random: &mut StdRng, name: &str, ingress: &str) -> String 
             )
         }
         number => {
-            // The allowlists come first, and have the most ways to affect routing.
+            // The first two choices are the allowlists, which have the most ways to affect routing.
             let choices = if number < 9 {
                 &NO_OP_ANNOTATIONS[..2]
             } else {
                 &NO_OP_ANNOTATIONS[2..]
             };
             let added = choices.choose(random).unwrap();
-            // These would lift a real setting of the Ingress.
+            // If the Ingress really uses one of these annotations, a no-op setting could disable it.
             if ["auth-tls-secret", "limit-rps"]
                 .iter()
                 .any(|real| ingress.contains(real))

@@ -415,7 +415,7 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
         ),
     );
     let backend = json!({"service": {"name": "one", "port": {"number": 8080}}});
-    // Longer paths rank first. These and the protected one are large regular expressions.
+    // Longer paths rank first. The generated paths and the protected path are all large regular expressions.
     let rule = |number| json!({"host": format!("h{number}.test"), "http": {"paths": [{"path": format!("/~/{number}/a{{400}}"), "pathType": "Prefix", "backend": backend}]}});
     let rules: Value = (0..2049).map(rule).collect();
     cluster.upsert_objects(&format!(

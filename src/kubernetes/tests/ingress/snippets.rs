@@ -1,4 +1,5 @@
-//! Snippets that rewrite, redirect or deny, in the forms that the charts of Nextcloud and Artifactory and the manual of authentik use.
+//! Tests of nginx snippets that rewrite, redirect or deny requests. The snippets are modeled on the Nextcloud and Artifactory
+//! charts and the authentik manual.
 
 use serde_json::json;
 use weir_config::{Pattern, Replacement};

@@ -103,7 +103,7 @@ pub(crate) fn route_settings_for_request(cluster: &Cluster, request: &str) -> Op
         .map(|rule| rule["name"].clone())
         .collect();
     let upstream = cluster.upstream_of(&route);
-    // These follow the numbering of priorities and the presence of port 443.
+    // Ignore these keys, because they vary with the numbering of priorities and with whether port 443 is open.
     for key in ["hosts", "listeners", "matches"] {
         route.as_object_mut()?.remove(key);
     }
@@ -175,11 +175,12 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             let is_taken = after
                 .as_ref()
                 .is_some_and(|after| json_to_text(&after["route"]["name"]).starts_with("ingress_web_"));
-            // Below an open path, a guest may add its own. It may never change how the older route handles a request.
+            // A newer namespace may add paths below an unprotected path. It must never change how the older route handles a
+            // request.
             if is_taken && !is_guarded && !is_exclusive {
                 added += 1;
                 let is_silent = !events_text(&cluster).contains("of another namespace matches too");
-                // No Event is due for the requests that no Ingress of the host had a backend for.
+                // No Event is expected for requests that previously had no backend on this host.
                 let name = json_to_text(&before["route"]["name"]);
                 // The default backend of a canary serves no requests.
                 let serves_rest = |one: &String| one.contains("defaultBackend") && !one.contains("/canary");

@@ -263,7 +263,7 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
             "a.test"
         );
     }
-    // Whoever proves to have a host has no certificate for it yet.
+    // An ACME challenge must work over plain HTTP, because its host has no certificate yet.
     let solver = format!(
         "tls: [{{hosts: [a.test], secretName: cert}}], {}",
         ingress_path_yaml("/.well-known/acme-challenge/x", "Exact")

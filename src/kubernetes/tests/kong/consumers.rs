@@ -182,7 +182,7 @@ fn a_consumer_cannot_authenticate_while_a_plugin_of_its_own_or_its_group_is_miss
 
 #[test]
 fn a_vault_reference_is_no_api_key() {
-    // `{vault://env/key}`
+    // The key is `{vault://env/key}` in base64.
     let second =
         "name: second, labels: {konghq.com/credential: key-auth}, data: {key: e3ZhdWx0Oi8vZW52L2tleX0=}";
     let cluster = cluster_with_extra_credential(second, "");

@@ -69,7 +69,7 @@ fn a_limit_counts_per_route_or_service_and_the_route_takes_precedence() {
         Cluster::new(&(shop_route_yaml(&plugins_annotation("seven"), "five") + RATE_LIMIT_PLUGINS_YAML));
     let of_route = "infra_seven: 7/minute by route+ip on http_infra_shop_cart http_infra_shop_echo";
     assert_eq!(summarize_rate_limit_rules(&cluster), [of_route]);
-    // Whatever their policies say.
+    // The rule sets no `mode`, regardless of the plugin's `policy`.
     assert_eq!(
         json_array_items(&cluster.config_document["rules"])[0].get("mode"),
         None
@@ -129,7 +129,7 @@ fn an_unusable_access_plugin_closes_only_its_own_routes() {
         );
         assert_valid_config(&cluster, plugin);
     }
-    // A limit keeps nobody out.
+    // An invalid or disabled rate limiting plugin does not block requests.
     for plugin in [
         "- {kind: KongPlugin, name: p, plugin: rate-limiting, config: {minute: none}}",
         "- {kind: KongPlugin, name: p, plugin: rate-limiting, disabled: true, config: {minute: 5}}",

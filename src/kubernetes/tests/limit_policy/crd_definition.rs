@@ -39,7 +39,7 @@ fn limit_policy_crd() -> Value {
         "kind": "CustomResourceDefinition",
         "metadata": {
             "name": format!("{}.{}", resource.plural, resource.group),
-            // GEP-713: it holds for all that is below what it names.
+            // An inherited policy (GEP-713) also applies to all resources below its target.
             "labels": {"app.kubernetes.io/name": "weir", "gateway.networking.k8s.io/policy": "Inherited"},
         },
         "spec": {

@@ -34,8 +34,8 @@ fn target_ref_yaml(kind: &str, name: &str, section: &str) -> String {
     format!("{{group: {group}, kind: {kind}, name: {name}{section}}}")
 }
 
-/// Returns a summary of each rate limit rule: its name, and either its upstream or its number of proxy routes for each rule of
-/// `cart`.
+/// Summarizes each rate limit rule as its name and its scope, such as `2*pay 2*rest`. The scope is either an upstream, or the
+/// number of proxy routes for each rule (`pay`, `rest`) of the `HTTPRoute` `cart`.
 fn summarize_rate_limit_rules(cluster: &Cluster) -> Vec<String> {
     let rule = |rule: &Value| {
         let scope = [&rule["route"], &rule["upstream"]].map(json_array_items).concat();
@@ -60,7 +60,7 @@ fn summarize_rate_limit_rules(cluster: &Cluster) -> Vec<String> {
 fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
     let limit = "{name: a, windows: 5/minute}";
     for (kind, name, section, expected) in [
-        // What the listener for a host takes is a route of its own there.
+        // Each listener gets a separate proxy route for each rule of the `HTTPRoute`.
         ("Gateway", "shop", "", "2*pay 2*rest"),
         ("Gateway", "shop", "vip", "1*pay 1*rest"),
         ("HTTPRoute", "cart", "", "2*pay 2*rest"),

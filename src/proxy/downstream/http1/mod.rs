@@ -31,8 +31,8 @@ use crate::upstream::requests_connection_auth;
 use head::ResponseOptions;
 use shared_io::SharedIo;
 
-/// The approximate size of TCP's initial congestion window (RFC 6928). A larger undelivered response may stay in the kernel
-/// after the connection is closed, where a late byte from the client would cause it to be discarded.
+/// The approximate size of TCP's initial congestion window (RFC 6928). Part of a larger response may still be in the kernel
+/// when the connection is closed. Any late input from the client would then make the kernel discard that part.
 const TCP_INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
@@ -145,7 +145,7 @@ impl Http1Connection {
         if self.shared_io.borrow().has_unread_input() {
             return boxed(linger(&self.connection, stream)).await;
         }
-        // The first condition saves a system call.
+        // Check `written_bytes` first, because `unacked_bytes` needs a system call.
         let is_undelivered = self.connection.io_state().written_bytes() > TCP_INITIAL_WINDOW_BYTES
             && stream.unacked_bytes() > TCP_INITIAL_WINDOW_BYTES;
         stream.shutdown().await?;
@@ -167,7 +167,7 @@ impl Http1Connection {
     /// Buffers the head of `response`, and returns the encoder of its body.
     fn write_head(&self, response: &mut Response<ResponseBody>, options: &mut ResponseOptions) -> Encoder {
         let mut shared = self.shared_io.borrow_mut();
-        // NTLM needs the connection for its next step, whatever the size of the body.
+        // An NTLM challenge is not a rejection: its next step needs the same connection, however large the request body is.
         let is_rejection = response.status().as_u16() >= 300 && !requests_connection_auth(response.headers());
         options.keep_alive &= !shared.begin_response(is_rejection) && !self.connection.is_draining();
         let text = shared.output.buffer_mut();
@@ -179,8 +179,8 @@ impl Http1Connection {
         encoder
     }
 
-    /// Writes the body of `response` as fast as the client reads it. `buffered` is the result of buffering its first part. Its
-    /// last part stays in the buffer.
+    /// Writes the body of `response` as fast as the client reads it. `buffered` is the result of buffering the first part of
+    /// the body. The last part is left in the output buffer, unflushed.
     async fn stream_body(
         &self,
         mut response: Response<ResponseBody>,
@@ -188,7 +188,8 @@ impl Http1Connection {
         mut buffered: io::Result<()>,
     ) -> io::Result<()> {
         while !encoder.is_done() {
-            // Also before a failure: a client that receives nothing may assume that the connection was closed earlier, and retry.
+            // Flush even if the body has failed. A client that receives nothing may assume that its request was not processed,
+            // and retry it.
             self.flush().await?;
             if buffered.is_err() && encoder == Encoder::UntilClose {
                 // A normal close would mark the body as complete.
@@ -209,7 +210,7 @@ impl Http1Connection {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         while !encoder.is_done() && self.shared_io.borrow().output.has_capacity() {
-            // Nothing may be borrowed, because this can drop the request body.
+            // `shared_io` must not be borrowed here, because polling the response can drop the request body.
             let polled = Pin::new(response.body_mut()).poll_frame(cx);
             let mut shared = self.shared_io.borrow_mut();
             let frame = match polled {
@@ -235,7 +236,8 @@ impl Http1Connection {
             let mut shared = self.shared_io.borrow_mut();
             let flushed = shared.poll_flush(cx);
             if flushed.is_pending() {
-                // The client may read only after it has sent its body.
+                // Discard input while the write is blocked, because some clients start reading only after they have sent their
+                // whole body.
                 let _ = shared.poll_discard_input(cx);
             }
             flushed

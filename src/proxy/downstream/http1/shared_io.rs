@@ -69,8 +69,10 @@ impl SharedIo {
         }
     }
 
-    /// Moves the next head from the buffer into `request`; false while it is incomplete. The caller must hand its body, if any,
-    /// to a reader. An invalid request gets its `Violation` as an extension, and is the last of the connection.
+    /// Parses the next request head from the buffer into `request`. Returns false if the head is incomplete.
+    ///
+    /// If the request has a body, the caller must pass it to a reader. An invalid request gets its `Violation` as an extension,
+    /// and is the last request on the connection.
     pub(super) fn read_head<B>(&mut self, request: &mut Request<B>) -> bool {
         match self.parser.read_head(&mut self.input.bytes, request) {
             Ok(None) => return false,
@@ -105,8 +107,8 @@ impl SharedIo {
         };
     }
 
-    /// Starts the response. Returns whether it must announce `Connection: close` because of the request body. Otherwise the
-    /// body will be read to its end, even if the upstream stops reading it.
+    /// Starts the response. Returns true if the request body forces the response to carry `Connection: close`. If this returns
+    /// false, the body will be read to its end, even if the upstream stops reading it.
     pub(super) fn begin_response(&mut self, is_rejection: bool) -> bool {
         let is_withheld =
             std::mem::replace(&mut self.continue_state, ContinueState::NotAwaited) == ContinueState::Expected;

@@ -14,8 +14,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The maximum size of the write buffer: four full TLS records (RFC 8446 §5.1), and as much as rustls accepts at once.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
 
-/// A stream that buffers writes and ignores flushes. The task that polls the writer holds a clone, and calls
-/// [`CorkedIo::poll_send`] afterward.
+/// A stream that buffers writes and ignores flushes. The connection's task keeps a clone, and calls [`CorkedIo::poll_send`]
+/// after each poll of h2 to send the buffered data.
 pub(crate) struct CorkedIo<T>(Rc<RefCell<CorkState<T>>>);
 
 struct CorkState<T> {

@@ -10,13 +10,17 @@ use super::open_streams::{ClientStreams, ClosedStream};
 /// The flood limit: the maximum number of control frames in excess of those that useful traffic allows. The count decreases at
 /// each tick.
 const CONTROL_FLOOD_COUNT_MAX: u32 = 1000;
-/// The number of control frames that each request allows, as Envoy allows window updates per DATA frame.
+/// The number of control frames that a client may send for each request. Envoy similarly allows a number of window updates per
+/// DATA frame.
 const CONTROL_FRAME_CREDIT_PER_REQUEST: u32 = 10;
-/// Control frames that each DATA frame sent to the client allows. grpc-go answers one with up to two WINDOW_UPDATEs, a PING
-/// and SETTINGS. The credit accumulates, because the answers to megabytes of buffered data may arrive together.
+/// The number of control frames that a client may send for each DATA frame that it is sent. grpc-go answers a DATA frame with
+/// up to two `WINDOW_UPDATE` frames, a PING and a SETTINGS. The credit accumulates, because the answers to megabytes of
+/// buffered data may arrive together.
 const CONTROL_CREDIT_PER_DATA_FRAME: u32 = 4;
-/// Received DATA bytes that allow one control frame. A refund per frame would let one-byte frames pay for a flood. gRPC
-/// clients do not need one: they send bandwidth probes only in response to the DATA frames that they receive.
+/// The number of DATA bytes that a client must send to earn credit for one control frame.
+///
+/// Credit is per byte, because credit per frame would let one-byte frames offset a flood. gRPC clients need no per-frame
+/// credit: they send bandwidth probes only in response to DATA frames that they receive.
 const DATA_BYTES_PER_CONTROL_CREDIT: usize = 1024;
 
 /// The length of the HTTP/2 client preface (RFC 9113 §3.4).
@@ -71,7 +75,8 @@ pub(crate) struct FrameMeter {
     is_in_headers: bool,
     /// Streams opened since the guard last took the count.
     opened_stream_count: u32,
-    /// Control frames allowed by sent DATA frames.
+    /// The number of control frames that the client may still send without raising the flood count. Sent DATA frames and new
+    /// streams add to it.
     control_frame_credit: u32,
     /// The received DATA bytes that have not yet been converted to credit for a control frame.
     uncredited_data_bytes: usize,
@@ -88,7 +93,8 @@ impl FrameMeter {
     }
 
     /// Checks the frames that begin in `bytes`, the next input of the connection. Returns the number of bytes that may be
-    /// passed on, and any violation. `debt` is the number of control frames that have not been offset.
+    /// passed on to h2, and any violation. `debt` is the flood count: the control frames in excess of those that useful traffic
+    /// allows.
     pub(crate) fn inspect(&mut self, bytes: &[u8], debt: &mut u32) -> (usize, Result<(), FrameViolation>) {
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -118,8 +124,8 @@ impl FrameMeter {
         (bytes.len(), Ok(()))
     }
 
-    /// Records a write of `bytes` bytes. Output reduces `debt`, except for replies to control frames. Returns the number of
-    /// bytes that are such replies.
+    /// Records a write of `bytes` bytes, and returns how many of them are replies to control frames. The other bytes are useful
+    /// output, which reduces the flood count `debt`.
     pub(crate) fn record_write(&mut self, bytes: usize, debt: &mut u32) -> usize {
         let replies = bytes.min(self.unsent_control_reply_bytes);
         self.unsent_control_reply_bytes -= replies;
@@ -214,7 +220,8 @@ impl FrameMeter {
             HEADERS if is_new => {
                 *debt = debt.saturating_sub(CONTROL_FRAME_CREDIT_PER_REQUEST);
                 self.opened_stream_count += 1;
-                // For its RST_STREAM and trailers, which may follow long after and together with those of other streams.
+                // Grant credit for the stream's RST_STREAM and trailers. They may arrive much later, in a burst with those of
+                // other streams.
                 self.control_frame_credit = self.control_frame_credit.saturating_add(2);
             }
             // These frames and their acknowledgments count as control frames. The replies do not count as useful output.
@@ -299,7 +306,7 @@ mod tests {
     #[test]
     fn frames_that_bring_nothing_are_bounded_and_those_of_a_used_connection_are_not() {
         let headers = encode_frame(1, 5, 20);
-        // PING, answered each time: the answers are no use of the connection.
+        // Each PING gets a reply, but the replies do not count as useful traffic.
         assert_eq!(count_accepted_frames(&[], &encode_frame(6, 0, 8), 17), 1000);
         assert_eq!(count_accepted_frames(&[], &encode_frame(4, 0, 0), 9), 1000);
         assert_eq!(count_accepted_frames(&[], &encode_frame(2, 0, 5), 0), 1000);
@@ -308,7 +315,8 @@ mod tests {
         // Resets without streams. Streams without a response are limited in `http2`.
         assert_eq!(count_accepted_frames(&[], &encode_frame(3, 0, 4), 0), 1000);
         assert_eq!(count_accepted_frames(&headers, &encode_frame(3, 0, 4), 0), 5000);
-        // A download, with two window updates for each frame; requests, each with pings.
+        // Two legitimate patterns: a download with two window updates per DATA frame, and requests that are each followed by
+        // pings.
         assert_eq!(
             count_accepted_frames(&encode_frame(8, 0, 4), &encode_frame(8, 0, 4), 16 * 1024),
             5000
@@ -317,7 +325,7 @@ mod tests {
             count_accepted_frames(&headers, &encode_frame(6, 0, 8).repeat(9), 9 * 17),
             5000
         );
-        // Bodies, and the end of one.
+        // DATA frames with a payload, and empty ones with END_STREAM, are not limited.
         assert_eq!(count_accepted_frames(&[], &encode_frame(0, 0, 10), 0), 5000);
         assert_eq!(count_accepted_frames(&[], &encode_frame(0, 1, 0), 0), 5000);
     }

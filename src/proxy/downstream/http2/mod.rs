@@ -43,13 +43,14 @@ use upload_window::UploadWindow;
 const STREAMS_MAX: u32 = 100;
 /// The stream window in bytes, which bounds the request body data that waits for the upstream. It allows 5 MB/s at 50 ms.
 const UPLOAD_WINDOW_BYTES: u32 = 256 << 10;
-/// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
-/// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
+/// The number of unanswered streams at which a connection is closed gracefully. A client that cancels this many requests can
+/// finish its other streams and reconnect. The limit protects against both Rapid Reset (CVE-2023-44487) and MadeYouReset
+/// (CVE-2025-8671).
 const UNANSWERED_STREAMS_SOFT_MAX: u32 = 300;
-/// Streams without a response at which a client that ignores the GOAWAY is disconnected.
+/// The number of unanswered streams at which a client is disconnected, because it has ignored the GOAWAY.
 const UNANSWERED_STREAMS_MAX: u32 = 600;
-/// Stream errors in the life of a connection. Bounds the resets that h2 queues for a client that does not read. Streams
-/// refused before the client has seen the SETTINGS count too.
+/// The maximum number of stream errors in the life of a connection. It bounds the resets that h2 queues for a client that does
+/// not read. The count includes streams that were refused before the client received the SETTINGS.
 const STREAM_ERRORS_MAX: usize = 1000;
 /// The idle time after which a client is pinged. `PING_TIMEOUT` is the time that it has to reply.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
@@ -128,8 +129,10 @@ impl Http2Connection {
     }
 }
 
-/// Returns h2's limit on the size of a header list. h2 rejects larger ones without an error message, log entry or metric, so
-/// the limit is twice Weir's. Sizes in between get the same response as over HTTP/1.
+/// Returns the header list size limit to configure in h2, which is twice Weir's own limit.
+///
+/// h2 rejects an oversized list without an error message, log entry or metric. With the higher limit, Weir itself rejects lists
+/// between the two limits, with the same response as over HTTP/1.
 fn header_list_bytes_max(config: &ProxyConfig) -> u32 {
     u32::try_from(config.header_bytes_max.saturating_mul(2)).unwrap_or(u32::MAX)
 }
@@ -138,7 +141,7 @@ impl Future for Http2Connection {
     type Output = Shutdown;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Shutdown> {
-        // Before h2 returns the credit of forwarded data, and after more was buffered.
+        // Resize twice: before h2 returns flow control credit for forwarded data, and again after h2 has buffered more data.
         self.resize_upload_window();
         let ended = self.poll_streams(cx);
         self.request_bodies.finish_connection_poll();
@@ -281,7 +284,7 @@ mod tests {
             is_lost = within(10 * PING_INTERVAL) => assert!(!is_lost),
             _ = &mut client => panic!("the connection ended"),
         }
-        // It answers no more. What it has to take first is given time.
+        // The client stops answering pings. The ping timeout does not apply while the client has unread output.
         io_state.set_write_blocked(1);
         assert!(!within(10 * PING_INTERVAL).await);
         io_state.count_write(1);

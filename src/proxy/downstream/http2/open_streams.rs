@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(streams.on_headers(9, false), Ok(()));
         streams.on_reset(9);
         assert_eq!(streams.on_data(9, false), Err(ClosedStream));
-        // One that was passed over is left to who has the error for it.
+        // A skipped stream ID is accepted here, because h2 rejects it with the correct error.
         assert_eq!(streams.on_headers(7, true), Ok(()));
         assert_eq!(streams.last_id(), 9);
     }

@@ -16,9 +16,10 @@ use crate::protocol::http2::SendTimer;
 /// The default maximum frame size (RFC 9113 §4.2).
 const DEFAULT_FRAME_BYTES_MAX: usize = 16 << 10;
 
-/// Expires when a stream was blocked for `send_timeout` in total while its connection stayed below `send_rate_min`.
+/// The send timeout of one HTTP/2 response. It expires once the stream has been blocked for a total of `send_timeout` while the
+/// connection's rate was below `send_rate_min`.
 ///
-/// The rate is the connection's, because a stream may also wait for its share of a slow connection.
+/// The rate is measured for the whole connection, because a stream may be blocked only by other streams on a slow connection.
 pub(crate) struct SendTimeout<'c> {
     connection: &'c Connection,
     /// The current measurement interval, created when the stream first blocks.

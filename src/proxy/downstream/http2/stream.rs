@@ -24,8 +24,8 @@ use crate::protocol::http1::target;
 use crate::protocol::http2::{BodySender, ConnectionRecvBodies, Responder, SendTimer, reset_reason};
 use crate::runtime::deferred::BoxedFuture;
 
-/// The maximum size of an error response that is buffered before it is sent, because its status may make the client abort its
-/// upload.
+/// The maximum size of an error body that is buffered completely before the response is sent. An error status may make the
+/// client abort its upload, which resets the stream and discards any unsent part of the response.
 const BUFFERED_ERROR_BODY_BYTES_MAX: u64 = 64 << 10;
 
 /// Spawns a task that serves `request`, and registers its body with `inflows`.
@@ -130,7 +130,8 @@ async fn respond(
 
 type FrameResult = Result<Frame<Bytes>, ResponseError>;
 
-/// Returns all frames of a short `body`, and none of a long one. Returns `None` if the client resets the stream.
+/// Reads a short `body` to its end, and returns its frames. Returns no frames for a long body, and `None` if the client resets
+/// the stream.
 async fn buffer_body(mut body: Pin<&mut ResponseBody>, reply: &Responder) -> Option<VecDeque<FrameResult>> {
     let mut frames = VecDeque::new();
     let is_short = body

@@ -6,10 +6,11 @@ use crate::connection::Connection;
 use crate::protocol::http2::ConnectionRecvBodies;
 use crate::runtime::memory_budget::Pressure;
 
-/// The window size in excess of the data that is already buffered for upstreams, so that stalled uploads do not block the
-/// others. It lets four streams run at full speed.
+/// The receive window that is granted in addition to the data already buffered for upstreams. It keeps stalled uploads from
+/// blocking other uploads, and lets four streams run at full speed.
 const HEADROOM_BYTES: u32 = 1 << 20;
-/// The largest window, so that a few connections cannot take the node's whole allowance. 32 stalled uploads fill it.
+/// The maximum receive window of a connection. It keeps a few connections from using all of the node's memory for uploads. 32
+/// stalled uploads fill this window.
 const WINDOW_BYTES_MAX: u32 = 8 << 20;
 /// The window when memory is short: the initial one of the protocol (RFC 9113 §6.9.2).
 const WINDOW_BYTES_MIN: u32 = 65_535;
@@ -19,8 +20,8 @@ pub(crate) struct UploadWindow {
     connection: Rc<Connection>,
     /// The part of the window for bodies that are being forwarded.
     forwarding_window_bytes: u32,
-    /// The part of the window that compensates for the bodies of queued requests, which would otherwise block the admitted
-    /// ones.
+    /// The part of the window that covers the buffered bodies of queued requests. Without it, those bodies would block the
+    /// uploads of admitted requests.
     queued_window_bytes: u32,
 }
 

@@ -26,11 +26,13 @@ pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>,
 struct PendingAdmission<'c> {
     charges: Charges,
     route_action: RouteOutcome<'c>,
-    /// The state after the first decision attempt; `None` if there was none, because rule options determine the charges.
+    /// The result of the first decision attempt. `None` if no attempt was made, because the charges first have to be derived
+    /// from rule options.
     pending_decision: Option<PendingDecision>,
 }
 
-/// Charges a request for `destination` to its limits. It fails if a limit denies the request, or its route has a fixed response.
+/// Charges a request for `destination` to its rate limits, and returns a future for its forwarding target. The result is a
+/// local reply instead if a limit denies the request or the route has a fixed response.
 pub(crate) fn admit<'r, 'c>(
     authed: AuthenticatedRequest<'r, 'c>,
     destination: &'c Destination,
@@ -75,7 +77,8 @@ fn try_admit<'c>(
     }
     let now = wall_clock();
     shared.limiter().prefetch(&charges, now);
-    // Computed while the counters load. A request that cannot be forwarded is not counted.
+    // Compute the action while the counters are prefetched. Doing so before the decision means that a request that cannot be
+    // forwarded is not counted.
     let step = routed.action(destination)?;
     let mut pending = None;
     if plan.is_enforced_at_fixed_cost() {
@@ -135,7 +138,7 @@ fn resolve_forward_target<'c>(
     step: RouteOutcome<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
     if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
-        // The proxy can copy these to its request.
+        // The proxy that sent the forward auth subrequest can copy these headers to the original request.
         let mut headers = HeaderMap::new();
         authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);
         return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));

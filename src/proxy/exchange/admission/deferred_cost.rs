@@ -15,8 +15,9 @@ pub(crate) struct DeferredCharges {
 }
 
 impl DeferredCharges {
-    /// Moves out of `charges` those that reserve no hits and whose limits are not exhausted. The others go through the ordinary
-    /// decision, which also handles denials, queues and bans.
+    /// Removes from `charges` and returns the charges that can be deferred. A charge can be deferred if it reserves no hits and
+    /// its limit is not exhausted. The remaining charges go through the ordinary decision, which also handles denials, queues
+    /// and bans.
     #[inline]
     pub(crate) fn extract_deferrable(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
         if shared.deferred_cost_rules.is_empty() {
@@ -47,7 +48,8 @@ impl DeferredCharges {
 
     /// Adds the windows of these charges to the `decision` on the other charges, for the response headers.
     pub(crate) fn add_windows_to(&self, decision: &mut Decision) {
-        // The counter has appeared after an earlier response, when the client's name was no longer available.
+        // Report the counter as new, so that the client's name is recorded. The counter was created after an earlier response,
+        // when the name was no longer available.
         decision.created |= self.windows.iter().any(|state| state.remaining < state.limit);
         decision.windows.extend(self.windows.iter().copied());
     }
@@ -62,7 +64,8 @@ impl DeferredCharges {
         let (limiter, now, mut action) = (shared.limiter(), wall_clock(), SyncAction::No);
         let costs = self.charges.iter().map(|charge| (*charge, cost(charge)));
         for (charge, cost) in costs.filter(|(_, cost)| *cost > 0) {
-            // A hold that is settled at once, so that the cost reaches the same counter as a held one.
+            // Reserve hits and settle them immediately, so that the cost reaches the same counter as a cost reserved at
+            // admission.
             let held = limiter.adjust(
                 charge.rule,
                 charge.key,

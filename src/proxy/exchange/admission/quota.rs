@@ -1,5 +1,5 @@
-//! The quota route, which reports a caller's usage. Each rule is evaluated as on a route that uses it and that the caller can
-//! access.
+//! The quota route, which reports a caller's rate limit usage. Each rule is evaluated as if the caller had requested an
+//! accessible route that uses the rule.
 
 use std::borrow::Cow;
 
@@ -77,13 +77,15 @@ fn find_charge(
         {
             return Some(charge);
         }
-        // The rule does not select the caller, unless another one of its `one_of` replaces it on this route.
+        // The rule produced no charge. Try the next route only if another rule of a `one_of` set may have replaced it here;
+        // otherwise the rule does not select the caller.
         charged.find(|(_, one)| one.one_of.is_some())?;
     }
     None
 }
 
-/// Returns the route at `index` and the caller as that route identifies it, unless the route would reject the client.
+/// Returns the route at `index`, and the caller as identified by that route's authentication. Returns `None` if the route would
+/// reject the client.
 fn authorize_route<'c>(
     authed: &AuthenticatedRequest<'_, 'c>,
     subject: &RequestAttrs<'_>,
@@ -94,7 +96,7 @@ fn authorize_route<'c>(
         shared.routes.get(index)?,
         &shared.config().routes.get(index)?.listeners,
     );
-    // Another listener may be private, or trust other client certificates.
+    // Skip routes that only other listeners serve. Those listeners may be private, or trust other client certificates.
     let listener = shared.config().listen.get(context.listener_index)?.name.as_ref();
     let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
     if !(is_reachable && route.admits_address(subject.client_ip) && route.admits_user_agent(subject.headers))

@@ -110,7 +110,8 @@ pub(crate) async fn wait(
 }
 
 impl<'c> RateLimitState<'c> {
-    /// Creates the state of a request. With `records_client`, it records the counted client.
+    /// Creates the rate limit state of a request. If `records_client` is true, the state records the client identity that the
+    /// request is counted by.
     pub(crate) fn new(records_client: bool) -> Self {
         Self {
             should_log_client_identity: records_client,
@@ -160,7 +161,7 @@ impl<'c> RateLimitState<'c> {
         // The charges for usage reports, which no limit caps.
         let mut metered = Charges::new();
         let shared = context.shared();
-        // Includes runtime overrides, because the current limit caps the cost.
+        // Use the limiter's rules, which include runtime overrides, because the cost is capped at the current limit.
         let (rules, now) = (shared.limiter().rules(), wall_clock());
         for charge in charges {
             // A reload may have removed the rule since the request was routed.
@@ -186,7 +187,7 @@ impl<'c> RateLimitState<'c> {
         let deferred = DeferredCharges::extract_deferrable(shared, [&mut enforced, &mut shadows]);
         let mut decision = check(context, &enforced, &mut self.slots, now).await;
         if decision.outcome == Outcome::Admitted {
-            // The decision may have waited.
+            // Read the clock again, because the decision may have waited.
             let now = wall_clock();
             self.reserve_costs(context, (&enforced, &metered), &decision, true, now);
             for charge in &shadows {
@@ -204,8 +205,8 @@ impl<'c> RateLimitState<'c> {
         decision
     }
 
-    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response. Those that
-    /// are also in `metered` are counted for usage reports.
+    /// Records the `charges` that `decision` has admitted. Reserves hits for each charge whose cost depends on the response.
+    /// Charges that are also in `metered` are counted for usage reports.
     fn reserve_costs(
         &mut self,
         context: &RequestContext<'c>,
@@ -301,7 +302,7 @@ impl<'c> RateLimitState<'c> {
         }
     }
 
-    /// Announces and records the `decision` on the `charges` of `plan`.
+    /// Records the `decision` on the `charges` of `plan`, and starts sending any urgent count to peers.
     ///
     /// # Errors
     /// The request is denied.
@@ -517,7 +518,8 @@ impl<'c> RateLimitState<'c> {
     }
 }
 
-/// Passes the upstream's status and headers to `meter`. A response from Weir itself settles it.
+/// Passes the upstream's status and headers to `meter`. If Weir generated the response itself, settles the meter's cost
+/// instead.
 #[cold]
 fn begin_metering_response(meter: &mut ResponseCostMeter, response: &ClientResponse) {
     let ending = match &response.origin {

@@ -27,7 +27,7 @@ const HASH_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The maximum number of cached passwords, of 32 bytes each. Only correct ones are cached, so guessing cannot evict any.
 const CACHED_PASSWORDS_MAX: usize = 16_384;
 
-/// Clients are spread over this many queues, and only the head of each waits for the thread.
+/// The number of queues that clients are spread over. Only the first request in each queue waits for the hashing thread.
 const CLIENT_QUEUE_COUNT: usize = 64;
 
 /// The process-wide password verifier, which outlives reloads. Cache entries include the password hash, so a changed password
@@ -63,7 +63,7 @@ pub(crate) async fn check_basic_auth(
         None => false,
         Some((name, password)) => match config.user(&name) {
             Ok(user) => VERIFIER.verify(user, password, client).await?,
-            // An unknown name takes as long as a wrong password.
+            // Verify against a decoy hash, so that an unknown user name takes as long as a wrong password.
             Err(Some(decoy)) => {
                 let wrong = decoy_password(&password);
                 VERIFIER.verify(decoy, wrong, client).await.map(|_| false)?
@@ -72,14 +72,14 @@ pub(crate) async fn check_basic_auth(
         },
     };
     is_valid.then_some(()).ok_or_else(|| Rejection::Unauthenticated {
-        // Otherwise the message would ask for an API key.
+        // With `false`, the error message would ask for an API key.
         has_credential: true,
         challenges: vec![config.challenge()],
     })
 }
 
-/// Returns a wrong password that takes as long to verify as `password`, since hashing time depends on the length. It never
-/// equals a cached one, which would return immediately.
+/// Returns a wrong password that takes as long to verify as `password`; hashing time depends on the length. The result never
+/// equals a cached password, because a cache hit would return immediately.
 fn decoy_password(password: &[u8]) -> Vec<u8> {
     vec![0; password.len().max(1)]
 }

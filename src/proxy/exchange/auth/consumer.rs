@@ -93,8 +93,8 @@ impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
         }
     }
 
-    /// Returns a copy of the request head in which the identity headers have the values that `destination` will receive.
-    /// Otherwise a client could choose its own tier or counter.
+    /// Returns a copy of the request head in which the identity headers have the values that `destination` will receive. If
+    /// rate limits used the client's own values, a client could choose its tier or counter.
     #[cold]
     pub(crate) fn with_identity_headers(&self, destination: &Destination) -> Request<InboundBody> {
         let (request, caller) = (self.routed.request, self.caller.as_ref());

@@ -166,7 +166,8 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
     let (context, request) = (routed.context, routed.request);
     let mut headers = request.headers().clone();
     let client = (context.connection.peer(), context.client_ip(&headers));
-    // A service that echoes request headers would approve forged values. It still needs the client's credentials.
+    // Remove the client's values of `copy_headers`, because a service that echoes request headers would approve forged values.
+    // Keep `Authorization` and `Cookie`, which the service needs.
     for name in &config.copy_headers {
         if !matches!(name.as_str(), "authorization" | "cookie") {
             drop_with_aliases(&mut headers, name.as_str());

@@ -35,7 +35,7 @@ pub(crate) struct LoginAttempt<'c> {
     deferred_charges: Option<Box<DeferredCharges>>,
 }
 
-/// Whether the request is authenticated on a route with a rule that counts failures.
+/// Returns whether the request's route requires authentication and has a rate limit rule that counts failed logins.
 #[inline]
 pub(crate) fn has_failure_limit(routed: &RoutedRequest<'_, '_>) -> bool {
     let route = routed.route;

@@ -47,7 +47,7 @@ pub(crate) async fn admit<'c>(
     let call = call.transpose().map_err(invalid)?;
     let destination = select_destination(routed, llm, call.as_ref())?;
     let is_chat = is_chat_path(routed.path.counted());
-    // Some servers ignore the case of a name, so it must not select other rules or counters.
+    // Some providers ignore the case of a model name, so a change of case must not select other rules or counters.
     let model = call.as_ref().and_then(|call| call.model.as_deref());
     let lowercase = model.map(str::to_ascii_lowercase);
     let mut authed = authed;
@@ -127,7 +127,7 @@ async fn read_body(
     }
 }
 
-/// Chooses the upstream of a request. There is no `call` without a body.
+/// Chooses the upstream of a request. `call` is `None` if the request has no body.
 fn select_destination<'c>(
     routed: &RoutedRequest<'_, 'c>,
     llm: &LlmRoute,

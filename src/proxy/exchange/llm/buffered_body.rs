@@ -27,8 +27,8 @@ pub(crate) struct BufferedBody {
 }
 
 impl BufferedBody {
-    /// Reads `inbound` into one buffer. Returns the value that accounts for its memory, and the bytes; `None` if the memory
-    /// budget is exhausted.
+    /// Reads `inbound` into one buffer. Returns a `BufferedBody` that accounts for the memory, together with the bytes. Returns
+    /// `None` if the memory budget is exhausted.
     ///
     /// # Errors
     /// The body is incomplete, too slow, or longer than `bytes_max`.
@@ -56,7 +56,8 @@ impl BufferedBody {
         }
         while let Some(frame) = body.frame().await {
             let data = frame?.into_data().unwrap_or_default();
-            // Without a declared length, each growth would copy the body.
+            // If a large body has no declared length, reserve the maximum size once, because each reallocation would copy the
+            // body.
             let outgrows = bytes.len() + data.len() > bytes.capacity().max(MEMORY_BUDGET_EXEMPT_BYTES);
             if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
                 return Ok(None);

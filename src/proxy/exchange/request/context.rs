@@ -70,7 +70,7 @@ impl<'c> RequestContext<'c> {
         let is_forward_auth = config.downstream.forward_auth_listeners.contains(&listener);
         let (mut audience, mut invalid) = (ReplyFormat::new(request.headers(), is_head), None);
         if is_forward_auth {
-            // A gRPC error has the status 200, which the proxy would take for an admission.
+            // A gRPC error has HTTP status 200, which the proxy that sent the subrequest would treat as an admission.
             audience.is_grpc = false;
             invalid = forward_auth::restore_original_request(request, peer, config.client_ip_header())
                 .err()
@@ -158,7 +158,8 @@ impl<'c> RequestContext<'c> {
     }
 }
 
-/// Collects evidence of an untrusted proxy. A proxy adds its header to every request, so other connections are checked once.
+/// Records evidence that the connection comes from an untrusted proxy. A proxy adds a forwarding header to every request, so a
+/// connection is no longer checked after one request without such a header.
 #[cold]
 fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
     let (peer, shard) = (connection.peer(), connection.worker().metrics_shard());
@@ -169,7 +170,7 @@ fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers
         return shard.direct_connections.add(1);
     }
     shard.untrusted_forwarded_requests.add(1);
-    // Sampled, because workers share the record.
+    // Record only a sample of the requests, because all workers share the detector.
     let count = shard.untrusted_forwarded_requests.get();
     if count <= 8 || count.is_multiple_of(8) {
         let address = Some(peer.address).filter(|_| shared.uses_client_address);

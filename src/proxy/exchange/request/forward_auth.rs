@@ -33,7 +33,7 @@ pub(crate) fn restore_original_request<B>(
             "forward auth requires exactly one X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri header",
         ));
     };
-    // Otherwise all clients would count as the proxy.
+    // Without this header, all clients would be counted under the proxy's address.
     if !headers.contains_key(client_ip_header) {
         return Err(Rejection::BadRequest(
             "forward auth requires the client address in X-Forwarded-For, or in `proxy.client_ip_header`",
@@ -43,7 +43,7 @@ pub(crate) fn restore_original_request<B>(
         .map_err(|_| Rejection::BadRequest("invalid X-Forwarded-Method header"))?;
     let encoded = target::percent_encode_target(uri.as_bytes());
     let uri = encoded.as_deref().unwrap_or(uri.as_bytes());
-    // Without the method, this rejects `OPTIONS *`.
+    // Pass an empty method, so that the target `*` is rejected even for OPTIONS.
     target::check_relative(b"", uri).map_err(Rejection::ProtocolViolation)?;
     let uri = PathAndQuery::try_from(uri).map_err(|_| Rejection::ProtocolViolation(Violation::Target))?;
     let host = host.clone();

@@ -89,8 +89,8 @@ impl ResponseBody {
         self.log_entry = Some(entry);
     }
 
-    /// Reports that the client has the whole response according to its framing. An HTTP/2 upstream may end its stream only
-    /// afterward, and dropping the body now would cancel that stream.
+    /// Completes the response once its framing shows that the client has all of it. The rest of the upstream body is discarded
+    /// in the background: an HTTP/2 upstream may not have ended its stream yet, and dropping the body would cancel the stream.
     pub(crate) fn finish(&mut self) {
         if let Some(entry) = &mut self.log_entry {
             entry.complete();
@@ -145,7 +145,7 @@ impl ResponseBody {
         }
     }
 
-    /// Settles and logs the cost, after reading the usage of an unfinished response if that is possible.
+    /// Settles and logs the request's cost. If the response is unfinished, first tries to read its token usage.
     #[cold]
     fn close_usage_meter(&mut self) {
         let Some(meter) = self.meter.take() else {

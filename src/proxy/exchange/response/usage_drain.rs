@@ -12,10 +12,11 @@ use super::body::{ResponseSource, exchange_end};
 use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
 use crate::telemetry::access_log::AccessEntry;
 
-/// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
+/// How long to wait for the token usage after the model has finished. Providers send the usage within milliseconds, but an
+/// intermediate proxy may count the tokens first.
 const FINISHED_MODEL_USAGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The wait for the usage if the model may not have finished. It is short, because it delays the cancellation of a model that
-/// sends nothing.
+/// How long to wait for the token usage if the model may still be running. The timeout is short, because a model that sends no
+/// output is not canceled until it expires.
 const RUNNING_MODEL_USAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
@@ -23,7 +24,7 @@ pub(crate) struct LlmUsageDrain {
     pub(crate) source: ResponseSource,
     pub(crate) meter: Box<ResponseCostMeter>,
     pub(crate) log_entry: Option<Box<AccessEntry>>,
-    /// The request stays under its concurrency limits until its cost is known.
+    /// The request's concurrency limit slots, which are held until its cost is known.
     pub(crate) _slots: Slots,
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct BodyCopier {
     buffered: BufferedBody,
     /// The number of bytes that may still be buffered.
     remaining_bytes: usize,
-    /// `None` once the copy has been delivered or has exceeded its limit.
+    /// The channel that delivers the copy. `None` once the copy has been delivered or has exceeded its size limit.
     sender: Option<oneshot::Sender<BufferedBody>>,
 }
 

@@ -19,14 +19,15 @@ use crate::runtime::deferred::{Deferred, ready_later, ready_now};
 pub(crate) const DISCARDED_BYTES_MAX: u64 = 64 * 1024;
 /// The idle timeout while a client's input is discarded, in any HTTP version. It equals nginx's `lingering_timeout`.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time limit for discarding input on a connection that is closing, because a shutdown must not wait for rejected
-/// clients. Most clients notice the response at once.
+/// The time limit for discarding input on a closing connection. It is short, so that rejected clients do not delay a shutdown.
+/// Most clients notice the response at once.
 pub(crate) const CLOSING_DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Discards the body of a request that Weir answers itself, so that the client can read the response. `uploads` belongs to
-/// the request's connection. An HTTP/1 body is read if it is short and the client is not waiting for `100 Continue`.
-/// Otherwise this returns false, and the connection must be closed after the response (RFC 9112 §9.3). The same transfer
-/// rate limits apply as for any body.
+/// Discards the body of a request that Weir answers itself, so that the client can read the response. `uploads` tracks the
+/// request bodies of the same connection.
+///
+/// An HTTP/1 body is read only if it is short and the client is not waiting for `100 Continue`. If the body is not read, the
+/// result is false, and the connection must be closed after the response (RFC 9112 §9.3). The usual transfer rate limits apply.
 pub(crate) fn discard(request: Request<InboundBody>, uploads: &ActiveUploads) -> Deferred<'static, bool> {
     let is_http2 = request.version() == Version::HTTP_2;
     let is_discardable = request.body().is_end_stream() || is_short_and_sent_without_continue(&request);
@@ -55,9 +56,11 @@ fn is_short_and_sent_without_continue(request: &Request<InboundBody>) -> bool {
     is_short && !(request.version() == Version::HTTP_11 && has_expect_continue(request.headers()))
 }
 
-/// Discards the rest of an HTTP/2 request body on the worker's thread, for up to `timeout`, or less once `is_closing` is set.
-/// Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending may treat that
-/// as a failure, and some, such as Java's `HttpClient`, then hang.
+/// Spawns a task on the worker's thread that discards the rest of an HTTP/2 request body. The task runs for up to `timeout`,
+/// and stops sooner once `is_closing` is set.
+///
+/// Dropping the body instead would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending may
+/// treat the reset as a failure, and some, such as Java's `HttpClient`, hang.
 pub(crate) fn spawn_body_discard(mut body: InboundBody, timeout: Duration, is_closing: Rc<Cell<bool>>) {
     // If the runtime has shut down, its connections are already closed.
     if body.is_end_stream() || tokio::runtime::Handle::try_current().is_err() {

@@ -69,8 +69,8 @@ pub(crate) struct Http2Body {
 }
 
 impl Http2Body {
-    /// Creates a body. If the client expects `100 Continue`, it is sent on the first read unless data has already arrived (RFC
-    /// 9110 §10.1.1).
+    /// Creates a body. If `expects_continue` is set, the first read sends `100 Continue` to the client, unless data has already
+    /// arrived (RFC 9110 §10.1.1).
     pub(crate) fn new(frames: Option<RecvBody>, responder: &Arc<Responder>, expects_continue: bool) -> Self {
         Self {
             frames,
@@ -106,7 +106,8 @@ impl InboundBody {
         }
     }
 
-    /// Runs `admission` to its end, unless this body must be evicted first because it blocks admitted uploads.
+    /// Waits for `admission` to complete. Stops early if this body is evicted because its buffered data blocks the uploads of
+    /// admitted requests on the same connection.
     pub(crate) fn await_admission_unless_evicted<'a, F: Future>(
         &'a self,
         mut admission: Pin<&'a mut F>,

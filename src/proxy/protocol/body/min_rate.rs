@@ -2,7 +2,8 @@
 
 use std::cell::Cell;
 
-/// Measures a transfer rate over the ticks in which progress is required.
+/// Checks that a transfer meets a minimum byte rate. Only the timer ticks during which the transfer must make progress are
+/// counted.
 #[derive(Default)]
 pub(crate) struct MinByteRateCheck {
     /// The ticks elapsed in the current measurement.

@@ -56,7 +56,8 @@ impl<B> ReplayBody<B> {
         }
     }
 
-    /// Creates a body from a complete `buffered` copy. `ended` is an exhausted placeholder for the source.
+    /// Creates a replayable body from the complete copy in `buffered`. `ended` is a body with no remaining data, which takes
+    /// the place of the source body.
     pub(crate) fn from_buffered(ended: B, buffered: BufferedBody) -> Self {
         let bytes = buffered.data.iter().map(Bytes::len).sum();
         let replay = Self::new(ended, bytes);
@@ -95,7 +96,8 @@ impl<B> ReplayBuffer<B> {
             return;
         };
         let bytes = self.buffered_bytes.get().saturating_add(data.len());
-        // After the response begins, a stream may last for hours, and only the current attempt references the buffer.
+        // Once the response has begun, only the current attempt references the buffer, and no retry can follow. Buffering then
+        // stops, because a stream may last for hours.
         let is_wanted = Rc::strong_count(self) > 1;
         if bytes > self.bytes_max || !is_wanted || !push_frame(&mut self.data.borrow_mut(), data) {
             self.is_too_large.set(true);

@@ -48,7 +48,7 @@ impl BodyProgress {
         self.last_frame_at.get()
     }
 
-    /// Returns whether the upstream is ready for more data that the client has not sent yet.
+    /// Returns whether the upload is waiting for the client: the upstream can accept more data, but none has arrived.
     pub(crate) fn awaits_client(&self) -> bool {
         self.awaits_client.get()
     }
@@ -102,7 +102,8 @@ impl RequestBody {
         }
     }
 
-    /// Adds the size of each part to `counter`, once even if it is retried. Must be called before [`Self::enable_replay`].
+    /// Makes the body add the size of each chunk to `counter`. Retries do not count a chunk again. Must be called before
+    /// [`Self::enable_replay`].
     pub(crate) fn attach_byte_counter(&mut self, counter: &Rc<Cell<u64>>) {
         if let Self::Streamed(body, _) = self {
             body.attach_byte_counter(counter);

@@ -18,12 +18,12 @@ use super::min_rate::MinByteRateCheck;
 use super::{InboundBody, ReplayBody};
 use crate::protocol::headers::sanitize::drop_with_aliases;
 
-/// A client's request body, which fails as soon as it exceeds its size limit. A body with an excessive declared length is
-/// rejected before it is read; this check covers those that declare none, as HTTP/2 allows. No byte over the limit is
-/// forwarded.
+/// A client's request body, which fails as soon as it exceeds its size limit. No byte over the limit is forwarded. The check is
+/// needed for bodies without a declared length, which HTTP/2 allows. A body that declares an excessive length is rejected
+/// before it is read.
 ///
-/// An HTTP/1 connection monitors the rate of its bodies itself. For HTTP/2, this type records the progress, and discards any
-/// unread remainder when it is dropped.
+/// For HTTP/2, this type also records the transfer progress, and discards any unread data when it is dropped. For HTTP/1, the
+/// connection monitors the transfer rate.
 #[derive(Default)]
 pub(crate) struct ClientBody {
     /// `None` once the body has ended.
@@ -33,7 +33,7 @@ pub(crate) struct ClientBody {
     stream: Option<UploadRegistration>,
     /// The copies being made for mirrors.
     copiers: Vec<BodyCopier>,
-    /// Names to remove from its trailers, before mirrors and retries copy them.
+    /// The field names to remove from the body's trailers before the trailers are copied for mirrors and retries.
     forbidden_trailers: Box<[HeaderName]>,
     /// The bytes received so far, for a cost estimate.
     received_bytes: Option<Rc<Cell<u64>>>,
@@ -88,7 +88,8 @@ impl ActiveUploads {
         spawn_body_discard(body, self.discard_timeout, Rc::clone(&self.is_closing));
     }
 
-    /// Aborts each body that delivers fewer than `bytes` bytes in `ticks` ticks of waiting. Call it on every tick.
+    /// Aborts each body that delivered fewer than `bytes` bytes while its reader waited for `ticks` timer ticks. Must be called
+    /// on every tick.
     pub(crate) fn check_rates(&self, ticks: u32, bytes: u64) {
         let active = self.monitors.borrow();
         active.iter().for_each(|monitor| monitor.check_rate(ticks, bytes));

@@ -54,7 +54,7 @@ impl ClientPeer {
         }
     }
 
-    /// Returns `client` as text, without formatting it again if it is this peer.
+    /// Returns the address `client` as a header value. Reuses the cached text if `client` is this peer's address.
     pub(crate) fn format_address(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
         match client == self.address {
             true => Cow::Borrowed(&self.address_text),
@@ -62,7 +62,8 @@ impl ClientPeer {
         }
     }
 
-    /// Marks the peer as untrusted. A layer 4 load balancer sets no headers, so they all come from the client.
+    /// Marks the peer as untrusted. Used for a layer 4 load balancer: it sets no headers, so any forwarding headers come from
+    /// the client.
     pub(crate) fn into_untrusted(self) -> Self {
         Self {
             is_trusted: false,
@@ -101,8 +102,8 @@ fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
     https.or(is(["http", "ws"]).then_some(UrlScheme::Http))
 }
 
-/// Returns the first `X-Forwarded-Proto` value. If proxies append to the list, that is the client's scheme and the one that
-/// upstreams use.
+/// Returns the first `X-Forwarded-Proto` value. When each proxy appends a value, the first one is the client's scheme.
+/// Upstreams also use the first value.
 fn first_x_forwarded_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let list = headers.get(X_FORWARDED_PROTO)?.as_bytes();
     list.split(|&b| b == b',').next().map(<[u8]>::trim_ascii)
@@ -122,7 +123,8 @@ pub(crate) fn set_forwarding_headers<'f>(
     host: Option<&HeaderValue>,
 ) -> HeaderWriter<'f> {
     if !peer.is_trusted {
-        // Upstreams build links from `X-Forwarded-Port`, `X-Forwarded-Prefix` and others of this family, too.
+        // Remove all `X-Forwarded-*` headers, because upstreams also build links from `X-Forwarded-Port`, `X-Forwarded-Prefix`
+        // and others.
         remove_matching(headers, |name| name.starts_with("x-forwarded-"));
     }
     let mut fields = HeaderWriter::new(headers, lines);
@@ -181,8 +183,8 @@ fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&He
     insert_or_fallback(headers, header::FORWARDED, elements, &fallback);
 }
 
-/// Appends the certificate of the nearest hop to `X-Forwarded-Client-Cert`, after any that a trusted proxy reported for its own
-/// client.
+/// Appends the direct peer's `certificate` to `X-Forwarded-Client-Cert`. Certificates that a trusted proxy already put in the
+/// header stay first.
 fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
     let mut value = join_header_values(headers, &X_FORWARDED_CLIENT_CERT);
     if !value.is_empty() {
@@ -198,7 +200,8 @@ fn join_header_values(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
     lines.join(&b", "[..])
 }
 
-/// Sets the header `name` to `value`. Valid lines stay valid when joined, so `fallback` is only a safeguard.
+/// Sets the header `name` to `value`, or to `fallback` if `value` is not a valid header value. The fallback is only a
+/// safeguard, because `value` is joined from valid header lines.
 fn insert_or_fallback(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
     let value = HeaderValue::from_maybe_shared(Bytes::from(value));
     headers.insert(name, value.unwrap_or_else(|_| fallback.clone()));

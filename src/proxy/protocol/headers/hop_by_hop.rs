@@ -85,8 +85,8 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
     remove_matching(headers, |name| is_hop_by_hop(name.as_bytes()));
 }
 
-/// Converts the headers that `peer` sent on behalf of `client` into those for the upstream. `host` is the requested host, and
-/// remains the upstream's `Host`.
+/// Converts a request's headers into the headers to send upstream. `peer` is the remote end of the connection, and `client` is
+/// the original client. `host` is the requested host, which the upstream receives as `Host`.
 pub(crate) fn prepare_upstream_headers(
     (headers, lines): (&mut HeaderMap, Option<&mut HeaderLines>),
     version: Version,
@@ -198,8 +198,8 @@ pub(crate) fn via(version: Version) -> HeaderValue {
     }
 }
 
-/// Returns the protocols in a request's `Upgrade` header (RFC 9110 §7.8). Returns `None` if there are none or one of them
-/// carries HTTP: `h2c` and `TLS` would let requests bypass the limits.
+/// Returns the protocols in a request's `Upgrade` header (RFC 9110 §7.8). Returns `None` if there are none, or if one of them
+/// can carry HTTP, such as `h2c` or `TLS`. Requests inside such a tunnel would bypass the limits.
 pub(crate) fn requested_upgrade<B>(request: &Request<B>) -> Option<HeaderValue> {
     let headers = request.headers();
     if !has_header(headers, &header::UPGRADE) {
@@ -239,8 +239,8 @@ pub(crate) fn set_upgrade(headers: &mut HeaderMap, protocols: HeaderValue) {
     headers.insert(header::UPGRADE, protocols);
 }
 
-/// Whether the body's transfer coding is one that Weir can pass on: none or `chunked` alone. Others
-/// would be forwarded undecoded under another framing.
+/// Returns whether Weir can forward the body's transfer coding, which must be absent or only `chunked`. Any other coding would
+/// be forwarded without being decoded, and with different framing.
 pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
     if !has_header(headers, &header::TRANSFER_ENCODING) {
         return true;
@@ -253,13 +253,13 @@ pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
     }
 }
 
-/// Returns the header names that `Connection` lists, except for end-to-end headers and those that earlier proxies set: a client
-/// must not be able to strip them.
+/// Returns the header names that `Connection` lists for removal. Omits end-to-end headers and headers set by earlier proxies,
+/// because a client must not be able to remove them.
 fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
     if !has_header(headers, &header::CONNECTION) {
         return SmallVec::new();
     }
-    // The most common option names a header that is removed anyway.
+    // Skip `keep-alive`, the most common option, because the `Keep-Alive` header is always removed.
     let is_keep_alive = |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive");
     let is_protected = |name: &HeaderName| {
         matches!(

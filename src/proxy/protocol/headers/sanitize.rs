@@ -105,8 +105,8 @@ pub(crate) fn drop_with_aliases(headers: &mut HeaderMap, name: &str) {
     });
 }
 
-/// Returns whether servers may map the lowercase `name` to the same variable as a protected header, because it only has
-/// underscores or dots in place of hyphens.
+/// Returns whether the lowercase `name` is a protected header with underscores or dots in place of hyphens. CGI-style servers
+/// may map both spellings to the same variable.
 fn is_protected_alias(name: &str) -> bool {
     let is_symbol = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
     // Every protected name with a hyphen starts with one of these letters.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 const IRREGULAR_NAMES: [&str; 4] = ["ETag", "Kong-Request-ID", "WWW-Authenticate", "X-XSS-Protection"];
 const IRREGULAR_WORDS: [&str; 2] = ["RateLimit", "WebSocket"];
 
-/// A response extension that enables title-case header names. It holds the configured spellings of the headers that the route
-/// sets, which take precedence.
+/// A response extension that enables title-case header names. It holds the names of the headers that the route sets, as spelled
+/// in the configuration. These spellings take precedence over title case.
 #[derive(Clone, Default)]
 pub(crate) struct TitleCase(Option<Arc<[String]>>);
 

@@ -1,7 +1,7 @@
 //! Adds header fields to a forwarded message. Pure.
 //!
-//! A field in a map is hashed, reference-counted, serialized and freed. If a message leaves by HTTP/1, fields that no later
-//! step reads are therefore written as text directly (docs/internals/adr/0031).
+//! Storing a field in a header map is costly: it must be hashed, reference-counted, serialized and freed. For a message sent
+//! over HTTP/1, a field is therefore written directly as text if no later step reads it (docs/internals/adr/0031).
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_core::decide::headers::HeaderSink;
@@ -16,8 +16,8 @@ pub(crate) const ADDED_HEADERS_CAPACITY_BYTES: usize = 384;
 /// Headers serialized for HTTP/1, with lowercase names. They are written after those in the message's header map.
 pub(crate) type HeaderLines = Vec<u8>;
 
-/// Sets the headers of a message, in its map or as serialized lines. A name may be set only once, and must not already be in
-/// the lines.
+/// Sets the headers of a message, either in its header map or as serialized HTTP/1 lines. Each name may be set only once, and
+/// must not already be in the serialized lines.
 pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
     /// The serialized lines. If `None`, all headers go into the map.
@@ -41,8 +41,8 @@ impl<'f> HeaderWriter<'f> {
         }
     }
 
-    /// Keeps values that are unique to this message out of the HPACK table (RFC 7541 §6.2.3). They would evict values that do
-    /// repeat, and each would be compared with all earlier ones.
+    /// Keeps values that are unique to this message out of the HPACK table (RFC 7541 §6.2.3). Indexing them would evict values
+    /// that repeat, and would compare each new value with all earlier ones.
     pub(crate) fn never_index_unique_values(&mut self) {
         self.never_index_unique_values = true;
     }
@@ -69,7 +69,8 @@ impl<'f> HeaderWriter<'f> {
         (self.name_length_mask & name_length_bit(name) != 0).then(|| self.map.get(name))?
     }
 
-    /// The value of the field `name`, in the map or the lines, if it is a number.
+    /// Returns the value of the header `name` as a number, or `None` if it is absent or not numeric. Searches both the header
+    /// map and the serialized lines.
     pub(crate) fn numeric_value(&self, name: &HeaderName) -> Option<u64> {
         let in_lines = || {
             let mut lines = self.serialized_lines.as_ref()?.rsplit(|byte| *byte == b'\n');

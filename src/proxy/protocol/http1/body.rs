@@ -15,7 +15,7 @@ pub(crate) enum BodyReader {
     Done,
     /// The number of bytes that remain, which is never zero.
     Length(u64),
-    /// Boxed, because responses are moved often.
+    /// A chunked body. The state is boxed, because responses are moved often.
     Chunked(Box<ChunkedBody>),
     UntilClose,
     /// The body is invalid, and nothing more is read.
@@ -29,7 +29,8 @@ pub(crate) struct ChunkedBody {
     limits: Limits,
     /// Validated bytes of the trailer section, which stays buffered until it is complete.
     trailer_bytes: usize,
-    /// The progress of [`BodyReader::ends_within`] since input was last consumed: its scanner, and its offset in the buffer.
+    /// The saved progress of the [`BodyReader::ends_within`] lookahead: its scanner and its offset in the buffer. Reset when
+    /// input is consumed.
     lookahead: Option<Result<(ChunkScanner, usize), Violation>>,
 }
 
@@ -63,11 +64,11 @@ impl BodyReader {
         }
     }
 
-    /// Looks ahead: whether `unread` has all the rest of the body. Only new bytes are scanned, so `unread` may only grow
-    /// between calls of [`Self::next`].
+    /// Returns whether `unread` contains all the rest of the body, without consuming it. Only new bytes are scanned, so between
+    /// calls of [`Self::next`] the caller may only append to `unread`.
     ///
     /// # Errors
-    /// The buffered part is invalid.
+    /// The buffered part of the body is invalid.
     pub(crate) fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
         match self {
             Self::Done => Ok(true),
@@ -138,7 +139,8 @@ impl ChunkedBody {
         }
     }
 
-    /// Takes the end of the body if it directly follows the data, so that both can be forwarded in one write or frame.
+    /// Consumes the body's terminator if it is next in `unread`, so that the last data and the end of the body can be forwarded
+    /// in one write or frame.
     fn take_terminator_if_next(&mut self, unread: &mut BytesMut) {
         const END: &[u8] = b"\r\n0\r\n\r\n";
         let mut scanner = self.scanner;

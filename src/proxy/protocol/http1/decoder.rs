@@ -1,4 +1,5 @@
-//! Decodes a body that `scanner` has validated. Pure. The proxy uses `body`, which does both in one pass.
+//! Decodes a body that the `scanner` module has validated. Pure. The proxy instead uses the `body` module, which validates and
+//! decodes in one pass.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use hyper::body::Frame;

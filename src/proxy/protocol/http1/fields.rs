@@ -96,8 +96,8 @@ impl FieldScanner {
         Ok(Some(name.len()))
     }
 
-    /// Validates a line that continues the previous header (RFC 9112 §5.2), as some servers send for policies. Framing headers
-    /// must not be folded.
+    /// Validates a folded line, which continues the previous header (RFC 9112 §5.2). Some servers fold their policy headers.
+    /// Framing headers must not be folded.
     fn check_folded(&self, line: &[u8]) -> Result<(), Violation> {
         if self.is_last_field_framing {
             return Err(Violation::Folded);
@@ -192,8 +192,10 @@ fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violati
     Ok((name, value.trim_ascii()))
 }
 
-/// Returns whether `value` has a control character other than the tab (RFC 9110 §5.5). Most values are too short for the
-/// compiler's auto-vectorization, so this tests blocks of eight bytes, of which the last may overlap.
+/// Returns whether `value` has a control character other than the tab (RFC 9110 §5.5).
+///
+/// Tests eight bytes at a time, because most values are too short for the compiler's auto-vectorization. The last block may
+/// overlap the previous one.
 fn has_control_byte(value: &[u8]) -> bool {
     let is_control = |&b: &u8| ((b < b' ') & (b != b'\t')) | (b == 0x7f);
     let any_control = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));

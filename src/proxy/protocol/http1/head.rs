@@ -19,7 +19,7 @@ const TYPICAL_FIELD_COUNT: usize = 32;
 enum MessageKind {
     Request,
     Response,
-    /// Either: the first line is not validated, and the fields follow the rules for responses.
+    /// A request or a response. The first line is not validated, and the headers are validated as for a response.
     Unknown,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct ScannedHead {
 /// A valid request line or status line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct StartLine {
-    /// Its offsets in the head, without the line end.
+    /// The start and end offsets of the line in the message head, excluding the line ending.
     pub(super) span: (usize, usize),
     pub(super) is_http10: bool,
     /// A response's status; 0 for a request.
@@ -90,13 +90,14 @@ impl HeadScanner {
         }
     }
 
-    /// Also accepts targets that are valid once they are percent-encoded as a browser would.
+    /// Makes the scanner also accept request targets that become valid when percent-encoded the way a browser encodes them.
     pub(super) fn with_target_encoding(mut self) -> Self {
         self.percent_encodes_targets = true;
         self
     }
 
-    /// Takes the next head from `unread`. `None` until it is complete; `unread` may only grow in the meantime.
+    /// Removes the next message head from `unread` and returns it. Returns `None` while the head is incomplete. Until it is
+    /// complete, the caller may only append to `unread`.
     ///
     /// # Errors
     /// The head is invalid or exceeds `limits`. It stays in `unread`.

@@ -1,13 +1,13 @@
 //! Strict HTTP/1 parsing and serialization (RFC 9112), shared by client and upstream connections.
 //!
-//! Two servers that read the same bytes as different messages let one request hide in another, so every ambiguous message is
-//! rejected. Parsing is incremental and validates as it goes: it yields a head, a part of a body or a [`Violation`], however
-//! the input is split.
+//! Every ambiguous message is rejected, because request smuggling is possible when two servers parse the same bytes
+//! differently. Parsing and validation are incremental. They yield a head, a part of a body or a [`Violation`], regardless of
+//! how the input is split.
 //!
 //! - `limits`, `violation`: size limits and errors.
 //! - `head`, `fields`, `target`: validate a head, and locate its fields.
-//! - `parsed_head`, `names`: convert it to a header map.
-//! - `request`: builds a request from it, or describes a rejected one.
+//! - `parsed_head`, `names`: convert a head to a header map.
+//! - `request`: builds a request from a head, or describes a rejected request.
 //! - `body`, `chunk`: read a body.
 //! - `encoder`: writes a body.
 //! - `buffer`: read and write buffers.

@@ -4,8 +4,8 @@ use http::HeaderName;
 
 macro_rules! known_names {
     ($($name:literal)*) => {
-        /// Returns `name` without an allocation, if it is one that browsers or load balancers add to most requests. The http crate
-        /// does that only for names that were registered long ago.
+        /// Returns a static `HeaderName` if `name` is a header that browsers or load balancers add to most requests. This
+        /// avoids an allocation: the `http` crate has static names only for long-established headers.
         fn known(name: &[u8]) -> Option<HeaderName> {
             $(if name.len() == $name.len() && name.eq_ignore_ascii_case($name.as_bytes()) {
                 return Some(const { HeaderName::from_static($name) });
@@ -24,7 +24,7 @@ known_names! {
     "x-real-ip" "x-request-id"
 }
 
-/// Returns `None` if `name` is not a token or is too long.
+/// Parses a header name. Returns `None` if `name` is not an HTTP token or is too long.
 pub(super) fn parse_header_name(name: &[u8]) -> Option<HeaderName> {
     let may_be_known = name
         .first()

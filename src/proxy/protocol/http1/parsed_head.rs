@@ -124,7 +124,8 @@ impl<'p> ParsedHead<'p> {
         }
     }
 
-    /// The reader of the body after a response head (RFC 9112 §6.3). `is_head`: it answers a HEAD request.
+    /// Returns the reader for the body of this response (RFC 9112 §6.3). `is_head` is true if the response answers a HEAD
+    /// request.
     pub(crate) fn response_body(&self, is_head: bool, limits: &Limits) -> BodyReader {
         match self.head.framing {
             _ if is_head || self.status().is_ok_and(has_no_content) => BodyReader::Done,
@@ -144,8 +145,8 @@ impl<'p> ParsedHead<'p> {
         self.spans.iter().try_for_each(|span| self.append(span, map))
     }
 
-    /// Distributes the headers to `map` and `lines`, as `classify` decides from each lowercase name and value. Stops and
-    /// returns false at a header that is folded or for which `classify` returns `None`.
+    /// Adds each header to `map`, to `lines` or to neither. `classify` chooses the destination from the header's lowercase name
+    /// and its value. Stops and returns false if a header is folded or `classify` returns `None`.
     pub(crate) fn partition_headers(
         &self,
         map: &mut HeaderMap,

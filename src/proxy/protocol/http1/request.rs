@@ -15,7 +15,7 @@ const EXTRA_HEADER_CAPACITY: usize = 6;
 /// The length of ` HTTP/1.1`, which follows the target in a request line.
 const VERSION_SUFFIX_BYTES: usize = 9;
 
-/// Limits on the parts of an invalid request that are copied for the log.
+/// The maximum bytes of an invalid request's target that are copied for the log.
 const LOGGED_TARGET_BYTES_MAX: usize = 1024;
 const LOGGED_VALUE_BYTES_MAX: usize = 4096;
 const SALVAGED_HEADERS_MAX: usize = 100;
@@ -42,12 +42,12 @@ impl RequestReader {
         }
     }
 
-    /// Moves the next head from `unread` into the empty `request`, and returns the reader of its body. `None` until the head is
-    /// complete; `unread` may only grow in the meantime.
+    /// Parses the next request head from `unread` into the empty `request`, and returns the reader of its body. Returns `None`
+    /// while the head is incomplete. Until it is complete, the caller may only append to `unread`.
     ///
     /// # Errors
-    /// The head is invalid, or the part of the body that arrived with it. `request` then describes it for the response and the
-    /// log, and must not be forwarded. No further request can be read.
+    /// The head, or the part of the body that arrived with it, is invalid. `request` then holds the details needed for the
+    /// error response and the log, and must not be forwarded. No further request can be read.
     pub(crate) fn read_head<B>(
         &mut self,
         unread: &mut BytesMut,

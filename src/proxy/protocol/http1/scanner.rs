@@ -202,7 +202,7 @@ impl ResponseScanner {
         }
     }
 
-    /// Records that a request is being sent, so that a response is expected. `is_head_request` is set for a HEAD request.
+    /// Records that a request is being sent, so that a response is expected. `is_head` is true for a HEAD request.
     pub fn ask(&mut self, is_head: bool) {
         if self.state == ResponseState::Idle {
             self.is_head_request = is_head;

@@ -28,8 +28,8 @@ pub(crate) fn check_relative(method: &[u8], target: &[u8]) -> Result<(), Violati
     }
 }
 
-/// Percent-encodes the characters of `target` that browsers encode but other clients send literally (WHATWG URL,
-/// "percent-encode sets"), so that routes, limits and upstreams see one spelling. Returns `None` if there are none.
+/// Percent-encodes `target` as a browser would (WHATWG URL, "percent-encode sets"). Other clients send these characters
+/// literally, and encoding them gives routes, limits and upstreams one spelling. Returns `None` if no character needs encoding.
 pub(crate) fn percent_encode_target(target: &[u8]) -> Option<Vec<u8>> {
     let end = memchr::memchr(b'?', target).unwrap_or(target.len());
     let (path, query) = target.split_at(end);

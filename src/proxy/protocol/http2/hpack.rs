@@ -21,8 +21,8 @@ impl Default for RecentValues {
 }
 
 impl RecentValues {
-    /// Keeps values out of the table (RFC 7541 §6.2.3) unless they were sent recently. A value that is already in the table is
-    /// still sent as an index.
+    /// Marks each header value that was not sent recently as never indexed (RFC 7541 §6.2.3), which keeps it out of the HPACK
+    /// table. A value that is already in the table is still sent as an index.
     pub(crate) fn index_only_repeated(&self, headers: &mut HeaderMap) {
         for value in headers.values_mut() {
             let [slot, high, low, ..] = hash(value.as_bytes()).to_be_bytes();

@@ -22,15 +22,17 @@ pub(crate) use recv_body::{ConnectionRecvBodies, RecvBody};
 pub(crate) use responder::Responder;
 pub(crate) use send_body::{BodySender, SendTimer, reset_reason};
 
-/// Disables h2's limit on buffered small DATA frames, which closes the whole connection when one reader falls behind. h2
-/// also never refunds frames that arrive for a reset stream. [`ConnectionRecvBodies`] bounds the memory instead.
+/// A budget that disables h2's limit on buffered small DATA frames. [`ConnectionRecvBodies`] bounds the memory instead.
+///
+/// With the limit, h2 closes the whole connection when one reader falls behind. Also, frames that arrive for a reset stream use
+/// up the budget permanently.
 pub(crate) const BUFFERED_DATA_FRAME_BUDGET: usize = usize::MAX;
 
 /// Maximum bytes of one stream that wait in h2 for the socket.
 pub(crate) const SEND_BUFFER_BYTES: usize = 128 << 10;
 
-/// Locally reset streams whose late frames are ignored (RFC 9113 §5.1). Beyond this, h2 treats each such frame as an error.
-/// Its default of 50 is less than the number of streams that can be canceled at once.
+/// The maximum number of locally reset streams for which h2 ignores late frames (RFC 9113 §5.1). For further streams, h2 treats
+/// a late frame as an error. h2's default of 50 is too low, because more streams can be canceled at once.
 pub(crate) const RESET_STREAMS_MAX: usize = 1000;
 
 /// Copies header values out of the buffer that they were parsed from. h2's HPACK table keeps the values that it sends, and

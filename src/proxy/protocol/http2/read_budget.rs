@@ -16,7 +16,8 @@ use crate::transport::write_through::write_through;
 /// The read budget of one poll: four frames of the default size, or about 6,500 frames of one byte.
 const BYTES_PER_POLL_MAX: usize = 64 << 10;
 
-/// A transport that yields after [`BYTES_PER_POLL_MAX`], until [`ConnectionRecvBodies::finish_connection_poll`] is called.
+/// A transport that stops reading and yields after [`BYTES_PER_POLL_MAX`] bytes. Reading resumes after
+/// [`ConnectionRecvBodies::finish_connection_poll`] is called.
 pub(crate) struct BudgetedIo<T> {
     io: T,
     bodies: Rc<ConnectionRecvBodies>,

@@ -9,11 +9,13 @@ use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use hyper::body::{Frame, SizeHint};
 
-/// Smaller frames are copied, because each one would keep a whole read buffer allocated.
+/// The size below which a received frame is copied. Without the copy, each small frame would keep a whole read buffer
+/// allocated.
 const COPIED_FRAME_BYTES_MAX: usize = 8 << 10;
-/// A block of merged frames is complete at the default frame size (RFC 9113 §4.2).
+/// The size at which a block of merged frames is complete. It equals the default HTTP/2 frame size (RFC 9113 §4.2).
 const MERGED_BLOCK_BYTES: usize = 16 << 10;
-/// Bytes read from the socket between two compactions. Bounds the frames in h2's queue without a scan after each read.
+/// The number of bytes read from the socket between two compactions, which move frames out of h2's queue and merge them. The
+/// interval bounds that queue without scanning the streams after every read.
 const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
 
 /// The bodies being received on one connection.
@@ -44,7 +46,7 @@ pub(crate) struct RecvBody {
 struct RecvState {
     stream: RecvStream,
     connection: Rc<ConnectionRecvBodies>,
-    /// Data taken from h2 and not yet read: `blocks`, then `tail`.
+    /// Blocks of data that were taken from h2 but not yet read. They are read before `tail`.
     queued_blocks: VecDeque<Bytes>,
     tail: BytesMut,
     queued_bytes: usize,
@@ -111,14 +113,16 @@ impl ConnectionRecvBodies {
         self.bytes_awaiting_reader.get()
     }
 
-    /// Records the size of the connection window if it cannot grow, so that bodies without a reader could fill it.
+    /// Records whether queued data has filled the connection's flow control window, and evicts a waiting body if necessary.
+    /// `limited_to` is the window size in bytes, or `None` if the window can still grow.
     pub(crate) fn set_window_limit(&self, limited_to: Option<usize>) {
         let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
         self.is_window_full.set(limited_to.is_some_and(is_full));
         self.evict_if_window_blocked();
     }
 
-    /// Evicts the newest waiting body if the window is blocked while a reader needs data. One eviction runs at a time.
+    /// Evicts the newest body that is waiting for admission, if the connection window is full and another body's reader needs
+    /// data. Only one eviction is in progress at a time.
     fn evict_if_window_blocked(&self) {
         if !self.is_window_full.get() {
             return;
@@ -135,7 +139,7 @@ impl ConnectionRecvBodies {
             && let ReadPhase::AwaitingReader(Some(waker)) =
                 std::mem::replace(&mut body.phase, ReadPhase::Evicted)
         {
-            // The next resize decides whether that was enough.
+            // The next window resize determines whether this eviction freed enough space.
             self.is_window_full.set(false);
             waker.wake();
         }
@@ -170,7 +174,7 @@ impl RecvBody {
         Poll::Pending
     }
 
-    /// Prevents the eviction of this body once [`Self::poll_evicted`] is no longer polled.
+    /// Prevents the eviction of this body. Call it when [`Self::poll_evicted`] will no longer be polled.
     pub(crate) fn disable_eviction(&self) {
         if let phase @ (ReadPhase::AwaitingReader(_) | ReadPhase::Evicted) =
             &mut self.state.borrow_mut().phase
@@ -179,7 +183,7 @@ impl RecvBody {
         }
     }
 
-    /// Marks the body as discarded, so that no other is evicted for it.
+    /// Marks the body as being read only to be discarded. No other body is evicted to make room for a discarded one.
     pub(crate) fn mark_discarded(&self) {
         self.state.borrow_mut().is_discarded = true;
     }
@@ -243,7 +247,8 @@ impl RecvState {
 
     /// Moves the data that waits in h2 into the queue.
     fn compact(&mut self) {
-        // Polling only while h2 has data never replaces the reader's waker, and h2 woke the reader when the data arrived.
+        // A no-op waker is safe here. The stream is polled only while h2 has data, so the reader's waker is never replaced. h2
+        // already woke the reader when the data arrived.
         let mut cx = Context::from_waker(Waker::noop());
         let unreleased = self.stream.flow_control().used_capacity();
         while self.queued_bytes < unreleased
@@ -290,7 +295,8 @@ impl RecvState {
 impl Drop for RecvState {
     fn drop(&mut self) {
         if self.queued_bytes > 0 {
-            // The other direction may keep the stream open for long, and with it this part of the connection window.
+            // Release the flow control capacity now. The sending direction may keep the stream open for a long time, and these
+            // bytes would occupy the connection window until it closes.
             let _ = self.stream.flow_control().release_capacity(self.queued_bytes);
             self.set_queued_bytes(0);
         }

@@ -12,8 +12,8 @@ use http::{HeaderMap, Response, StatusCode};
 
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 
-/// The maximum interim responses to one request. h2 buffers them for a client that does not read, and servers send only one or
-/// two.
+/// The maximum number of interim (1xx) responses to one request. A limit is needed because h2 buffers them if the client does
+/// not read. Servers normally send only one or two.
 const INTERIM_RESPONSES_MAX: u8 = 16;
 
 /// The sending half of a client's stream, until the final response begins.

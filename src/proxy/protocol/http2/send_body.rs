@@ -17,12 +17,13 @@ use hyper::body::{Body, Frame};
 const SMALL_FRAME_BYTES: usize = 1024;
 /// Maximum small frames of a stream that wait for the socket.
 const QUEUED_SMALL_FRAMES_MAX: usize = 32;
-/// The first small frames are not tracked, which saves short bodies two allocations.
+/// The number of initial small frames that do not count toward a stream's backlog. Not tracking them saves two allocations for
+/// a short body.
 const UNTRACKED_SMALL_FRAMES_MAX: u8 = 4;
 
 /// Decides how long a stream may wait for its peer.
 pub(crate) trait SendTimer {
-    /// Called while the stream is blocked. Ready when it is to be reset.
+    /// Returns `Ready` when the stream has waited too long and must be reset. Called while the stream is blocked.
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()>;
     /// Called after `bytes` were passed to h2.
     fn record_sent(&mut self, bytes: usize);
@@ -107,7 +108,7 @@ impl<T: SendTimer> BodySender<T> {
     }
 
     async fn send_data(&mut self, mut data: Bytes, is_last: bool) -> Result<(), h2::Error> {
-        // Peers count empty frames as a flood.
+        // Send an empty frame only to end the stream, because peers treat empty frames as a flood attack.
         if data.is_empty() && is_last {
             return self.stream.send_data(data, true);
         }
@@ -151,7 +152,7 @@ impl<T: SendTimer> BodySender<T> {
         Bytes::from_owner(TrackedFrame(data, Arc::clone(backlog)))
     }
 
-    /// Fails if the peer has reset the stream, and otherwise registers the task for that event.
+    /// Returns an error if the peer has reset the stream. If not, registers the task to be woken by a reset.
     fn check_reset(&mut self, cx: &mut Context<'_>) -> Result<(), h2::Error> {
         match self.stream.poll_reset(cx) {
             Poll::Ready(reset) => Err(reset.map_or_else(|error| error, h2::Error::from)),

@@ -18,18 +18,18 @@ pub(super) struct KeyExtractor {
     ip_prefixes: IpPrefixes,
     /// The precomputed key, if it is the same for every request.
     fixed_key: Option<KeyHash>,
-    /// The keys that stand for the names of the route and its upstream, if the rule counts by them.
+    /// The name of the route, if the rule counts by route.
     route: Option<Box<str>>,
     upstream: Option<Box<str>>,
     /// Set if the rule counts by group.
     group_chooser: Option<Box<ConsumerGroupChooser>>,
 }
 
-/// Chooses the group that a consumer counts as.
+/// Chooses the consumer group under which a request is counted, because a consumer may belong to several groups.
 struct ConsumerGroupChooser {
     /// The sorted names of all groups. A consumer refers to them by index.
     group_names: Arc<[String]>,
-    /// The groups in the rule's `for`, which take precedence.
+    /// The indexes of the groups in the rule's `for` setting. They are chosen before a consumer's other groups.
     preferred_groups: Box<[usize]>,
 }
 
@@ -89,7 +89,8 @@ impl KeyExtractor {
         self.count_by.parts().contains(&CountBy::Path)
     }
 
-    /// Whether `other`, of the same rule on another route, counts by the same route and upstream names.
+    /// Returns whether both extractors put the same route name and upstream name in their keys. `other` is the extractor of the
+    /// same rule on another route.
     pub(super) fn has_same_destination(&self, other: &Self) -> bool {
         self.route == other.route && self.upstream == other.upstream
     }
@@ -137,8 +138,8 @@ impl KeyExtractor {
         })
     }
 
-    /// Returns the value of one part of a key. Groups, certificates and models are identified by their text, as in the headers
-    /// that upstreams receive.
+    /// Returns the request's value for one part of a counter key. For a group, certificate or model, the value is the same text
+    /// that upstreams receive in headers.
     fn find_key_part<'s>(
         &'s self,
         part: &'s KeyPart,
@@ -177,8 +178,8 @@ impl KeyExtractor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyError {
     Missing,
-    /// The request has several different values. An upstream could use any of them, so none may give the client a separate
-    /// counter.
+    /// The request has several different values for the key. The upstream could use any of them, so counting by one of them
+    /// could let the client evade its limit.
     Ambiguous,
 }
 
@@ -215,7 +216,7 @@ fn find_identity<'s>(
             Identity::Credential(credential.bytes(), &caller.consumer.name)
         }
         CountBy::Claim(name) => Identity::Claim(caller()?.claim(name).ok_or(KeyError::Missing)?),
-        // None of these occurs in a combination, and proxied requests have no descriptor.
+        // These variants are not expected here: they never occur in a combination, and proxied requests have no descriptor.
         CountBy::All | CountBy::Combination(_) | CountBy::Descriptor => Identity::All,
     })
 }
@@ -231,8 +232,8 @@ fn unique_value<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<T, 
     }
 }
 
-/// The values of the cookies called `name`, without quotes around them (RFC 6265 §4.1.1; HTTP/2 may have a line for each,
-/// RFC 9113 §8.2.3).
+/// Returns the values of all cookies called `name`, without surrounding quotes (RFC 6265 §4.1.1). Reads every `Cookie` line,
+/// because HTTP/2 may send one line per cookie (RFC 9113 §8.2.3).
 fn cookies<'h>(headers: &'h HeaderMap, name: &'h [u8]) -> impl Iterator<Item = &'h [u8]> {
     let lines = headers.get_all(COOKIE).iter();
     let pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));

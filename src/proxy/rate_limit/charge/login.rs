@@ -24,10 +24,11 @@ impl ChargePlan {
         self.rules.iter().any(|planned| planned.counts_failed_logins)
     }
 
-    /// The charges for a failed authentication of `subject`, which has no caller.
+    /// Returns the rate limit charges for a request that failed authentication. `subject` has no authenticated caller.
     ///
-    /// A client that `deny` or `missing: deny` would reject after authentication is charged too, in the second case by
-    /// IP address. Otherwise it could guess without limit, and recognize a correct guess by its 403.
+    /// A client is charged even if `deny` or `missing: deny` would reject it after authentication. With `missing: deny`, it is
+    /// charged by IP address. Without these charges, the client could guess credentials without limit, and recognize a correct
+    /// guess by the 403 response.
     pub(crate) fn login_charges(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Charges {
         let mut charges = Charges::new();
         let global = RuleSelectors::matches(self.global_selectors.as_deref(), subject);

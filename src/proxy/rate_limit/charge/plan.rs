@@ -35,14 +35,14 @@ pub(crate) struct RuleIndex<'c> {
     global_selectors: Option<Arc<RuleSelectors>>,
     /// The headers that the global `exempt` and `deny` lists read.
     global_headers: Vec<HeaderName>,
-    /// Whether Weir sets the consumer headers. Without any authentication they pass through, for example from a gateway in
-    /// front.
+    /// Whether Weir sets the consumer headers. If no authentication is configured, incoming consumer headers are forwarded
+    /// unchanged, for example those from a gateway in front of Weir.
     sets_consumer_headers: bool,
     ip_prefixes: IpPrefixes,
     counter_names: &'c CounterNames,
     config: &'c Config,
     properties_by_rule: PropertiesByRule,
-    /// Empty unless a rule counts by group.
+    /// The names of all consumer groups. Empty unless a rule counts by group.
     consumer_group_names: Arc<[String]>,
 }
 
@@ -54,7 +54,7 @@ impl<'c> RuleIndex<'c> {
         let named = config.rules.iter().enumerate();
         let order: HashMap<&str, usize> = named.map(|(at, rule)| (rule.name.as_str(), at)).collect();
         let with_selectors = |(rule_index, rule): (usize, &Rule)| {
-            // A program can give the limiter rules that its configuration lacks.
+            // An embedding application can give the limiter rules that are not in the configuration.
             let configured = order.get(rule.name.as_str()).map(|at| config.rules[*at].clone());
             let rule = configured.unwrap_or_else(|| rule.clone().into());
             let selectors = RuleSelectors::new(&rule, directory);
@@ -119,11 +119,11 @@ impl<'c> RuleIndex<'c> {
         names.into()
     }
 
-    /// Returns the rules that apply to requests of `route` for `upstream`, in order. It does not visit other rules, because
-    /// there may be thousands, and as many routes.
+    /// Returns, in order, the rules that apply to requests of `route` for `upstream`. It uses the index instead of scanning all
+    /// rules, because there may be thousands of rules and routes.
     ///
-    /// Rules that count by upstream are omitted if the route responds directly. Rules that count by descriptor belong to the
-    /// rate limit service.
+    /// Rules that count by upstream are omitted if the route responds directly. Rules that count by descriptor are always
+    /// omitted, because only the rate limit service uses them.
     fn applicable_rules(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
         let of_route = self.by_route.get(route);
         let of_upstream =
@@ -181,11 +181,11 @@ impl<'c> RuleIndex<'c> {
 pub(crate) struct ChargePlan {
     pub(super) rules: Vec<PlannedRule>,
     pub(super) global_selectors: Option<Arc<RuleSelectors>>,
-    /// Whether no rule is a shadow rule or has a variable cost.
+    /// Whether every rule is enforced (not in shadow mode) and has a fixed cost.
     is_enforced_at_fixed_cost: bool,
     /// The response headers that report a cost to Weir and are hidden from clients.
     cost_headers: Box<[HeaderName]>,
-    /// The headers that rules read and that authentication determines.
+    /// The headers that rules read and whose values come from authentication rather than from the client.
     identity_headers: Box<[HeaderName]>,
     /// Whether any rule records the name and the tier of every client.
     records_client_names: bool,
@@ -318,8 +318,8 @@ impl ChargePlan {
             .all(|selectors| selectors.treats_paths_equally(one, other))
     }
 
-    /// Returns whether this plan limits a request for the first of `paths` at least as strictly as `other` limits one for the
-    /// second. `has_same_key` is set if `by: path` counts them together.
+    /// Returns whether this plan limits a request for `paths.0` at least as strictly as `other` limits a request for `paths.1`.
+    /// `has_same_key` is true if a `by: path` rule gives both paths the same counter key.
     pub(crate) fn is_as_strict_as(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
         let covers_rule = |(own, theirs): (&PlannedRule, &PlannedRule)| {
             own.rule_index == theirs.rule_index
@@ -333,7 +333,8 @@ impl ChargePlan {
                 && own.iter().zip(theirs).all(covers_rule)
                 && all_selectors.all(|selectors| match own {
                     [_] => selectors.is_as_strict_as(paths),
-                    // Selecting one rule of a set excludes another, which may be stricter.
+                    // These rules are mutually exclusive. If the paths selected different rules, a stricter rule could be
+                    // skipped.
                     _ => selectors.treats_paths_equally(paths.0, paths.1),
                 })
         };
@@ -364,11 +365,11 @@ impl ChargePlan {
         all_selectors.chain([&self.global_selectors]).flatten()
     }
 
-    /// Returns the charges of a request, which are empty if it is exempt. Shadow rules that would reject it are added to
-    /// `shadowed`.
+    /// Returns the rate limit charges of a request, or none if the request is exempt. If a shadow rule would reject the
+    /// request, the rule is added to `shadowed`.
     ///
     /// # Errors
-    /// The reason for the rejection, and the index of the rule, or `None` for the global denylist.
+    /// The request is rejected. The error holds the reason and the index of the rule, or `None` for the global denylist.
     pub(crate) fn charges(
         &self,
         subject: &RequestAttrs<'_>,
@@ -390,15 +391,16 @@ impl ChargePlan {
         Ok(charges)
     }
 
-    /// Returns whether any denylist matches the request, including the lists of excluded rules. `global_selectors` is the result of the
-    /// lists that apply to all rules.
+    /// Returns whether the global denylist or the denylist of any enforced rule matches the request. A rule's denylist counts
+    /// even if another rule excludes that rule. `global_selectors` is the result of matching the global lists.
     pub(super) fn is_denylisted(&self, global_selectors: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
         let denies =
             |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
         global_selectors == RuleMatch::Denied || self.rules.iter().any(denies)
     }
 
-    /// Calls `visit` with the identity behind each of `charges`, for the table that shows key names to operators.
+    /// Calls `visit` with the unhashed identity of each of `charges`. The identities fill the table that shows key names to
+    /// operators.
     #[cold]
     pub(crate) fn for_each_identity(
         &self,

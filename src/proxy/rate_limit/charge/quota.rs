@@ -29,14 +29,15 @@ struct LimitUsage<'r> {
 }
 
 impl ChargePlan {
-    /// Returns the rules to list if its route responds with the caller's quota.
+    /// Returns the rules to list in the quota response, or `None` if the route does not respond with the caller's quota.
     pub(crate) fn quota_rules(&self) -> Option<&[QuotaRule]> {
         self.quota_rules.as_deref()
     }
 
-    /// Returns the first rule of each set that applies to `subject`, or `None` if a denylist rejects it.
+    /// Returns the charges to report in a quota response: one for the first applicable rule in each set of mutually exclusive
+    /// rules. Returns `None` if a denylist rejects `subject`.
     ///
-    /// Unlike [`Self::charges`], it ignores `missing: deny`: a real request may have keys that the quota request lacks.
+    /// Unlike [`Self::charges`], it ignores `missing: deny`, because a real request may have keys that the quota request lacks.
     pub(crate) fn quota_charges(
         &self,
         subject: &RequestAttrs<'_>,

@@ -21,7 +21,7 @@ pub(super) struct RuleSelectors {
 }
 
 impl RuleSelectors {
-    /// Returns `None` if `rule` has no selectors, so that it costs nothing here.
+    /// Compiles the selectors of `rule`. Returns `None` if the rule has none, so that requests skip selector matching.
     pub(super) fn new(rule: &RuleDefinition, directory: &ConsumerIndex) -> Option<Arc<Self>> {
         let only = [&rule.only, &rule.within]
             .into_iter()
@@ -41,7 +41,7 @@ impl RuleSelectors {
         selectors.map_or(RuleMatch::Applies, |selectors| selectors.evaluate(subject))
     }
 
-    /// Returns whether each list contains either both paths or neither.
+    /// Returns whether the selectors treat the paths `one` and `other` alike: each selector list matches both or neither.
     pub(super) fn treats_paths_equally(&self, one: &str, other: &str) -> bool {
         let mut lists = self.include.iter().chain([&self.exempt, &self.deny]);
         lists.all(|set| set.matches_path(one) == set.matches_path(other))

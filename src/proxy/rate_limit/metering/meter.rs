@@ -16,7 +16,7 @@ use crate::protocol::body::RequestBody;
 use crate::rate_limit::usage::{UsageEventFilter, UsageScanner};
 use crate::telemetry::access_log::{AccessEntry, LlmUsage};
 
-/// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
+/// The statuses that a proxy returns when its upstream times out: the standard 504, and Cloudflare's 524.
 const TIMEOUT_STATUSES: [u16; 2] = [504, 524];
 /// The endpoints of Anthropic and OpenAI that count the tokens of a prompt for free.
 const TOKEN_COUNT_PATHS: [&str; 2] = ["/messages/count_tokens", "/responses/input_tokens"];
@@ -31,7 +31,8 @@ pub(crate) enum ExchangeEnd {
     Interrupted(Estimate),
 }
 
-/// The holds of one request, and the usage that its response has reported so far.
+/// Tracks the cost of one LLM request: its provisionally counted hits (holds), and the token usage that the response has
+/// reported so far.
 pub(crate) struct ResponseCostMeter {
     metering: Arc<MeteredRules>,
     worker_index: u32,
@@ -42,7 +43,7 @@ pub(crate) struct ResponseCostMeter {
     /// The request only counts the tokens of a prompt, so its response has no usage.
     is_token_count_request: bool,
     scanner: UsageScanner,
-    /// Set if Weir asked for the usage event, and the client did not.
+    /// Removes the usage event from the response stream. Set if Weir requested the event and the client did not.
     filter: Option<Box<UsageEventFilter>>,
     /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
     charged_tokens: Option<Box<(LlmTokens, Option<Estimate>)>>,
@@ -51,7 +52,7 @@ pub(crate) struct ResponseCostMeter {
 /// The charge of a request under one rule.
 struct RuleCharge {
     rule_index: usize,
-    /// The hold, and after settlement the cost.
+    /// The number of hits: the provisional amount until the request is settled, and then the actual cost.
     hits: u64,
     reservation: Option<Reservation>,
 }
@@ -72,9 +73,9 @@ impl ResponseCostMeter {
         }
     }
 
-    /// Takes over the `reservation` of `charge`.
+    /// Adds the provisional hits (the hold) of `charge` to this meter, which takes ownership of their `reservation`.
     pub(crate) fn add_hold(&mut self, charge: &Charge, reservation: Reservation) {
-        // Streams last for minutes, so spare capacity adds up.
+        // Allocate no spare capacity, because the meter lives as long as the stream, which may be minutes.
         self.charges.reserve_exact(1);
         self.charges.push(RuleCharge {
             rule_index: charge.rule,
@@ -123,8 +124,10 @@ impl ResponseCostMeter {
             .take_if(|_| self.is_response_compressed || !status.is_success());
     }
 
-    /// Scans a part of the response body. The cost is settled before the client receives the last event, because its next
-    /// request may follow at once. Returns the filtered bytes for the client if [`Self::strips_usage_event`] is true.
+    /// Scans a chunk of the response body for token usage. Returns the filtered bytes for the client if
+    /// [`Self::strips_usage_event`] is true.
+    ///
+    /// The cost is settled before the client receives the last event, because the client may send its next request immediately.
     pub(crate) fn scan_response_chunk(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
         if self.is_settled() || self.is_response_compressed {
             return None;
@@ -139,7 +142,7 @@ impl ResponseCostMeter {
         filtered
     }
 
-    /// Replaces the holds by the cost. Later calls have no effect.
+    /// Replaces the provisionally counted hits with the request's final cost. Later calls have no effect.
     pub(crate) fn charge_final_cost(&mut self, ending: ExchangeEnd) {
         if self.is_settled() {
             return;
@@ -160,12 +163,13 @@ impl ResponseCostMeter {
             let token_cost = rule.token_cost.as_ref();
             let (cost, unpriced) =
                 token_cost.map_or((0, None), |usage| usage.hits_and_unpriced_model(&parts));
-            // An estimate is at least the hold.
+            // An estimated cost is never less than the hits that were counted provisionally.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
             if let Some(counts) = rule.counts.shard(self.worker_index as usize) {
                 counts.record_cost(charge.hits, estimate);
-                // An estimate without a model is already reported as an estimate.
+                // If the cost is estimated and the model name is unknown, do not also report an unpriced model. The estimate
+                // was recorded above.
                 if let Some(model) = unpriced.filter(|model| !model.is_empty() || estimate.is_none()) {
                     counts.unpriced(model);
                 }
@@ -221,7 +225,7 @@ impl ResponseCostMeter {
 mod tests {
     use super::*;
 
-    /// The rest of the kibibyte allows for the allocator's rounding.
+    /// The test asserts at most 850 bytes, which leaves room within 1 KiB for allocator rounding.
     #[test]
     fn a_meter_with_two_rules_takes_less_than_a_kibibyte() {
         let bytes = size_of::<ResponseCostMeter>() + 2 * size_of::<RuleCharge>();

@@ -44,8 +44,8 @@ pub(crate) struct RuleCostCounts {
     cost_header_missing_at: AtomicU64,
     cost_headers_read: Count,
     price_fallbacks: Count,
-    /// A model that has no configured price, and the time of its last response. It is not replaced while recent, so that the
-    /// report is stable.
+    /// A model that has no configured price, and the time of its last response. Another model does not replace it while that
+    /// time is recent, so that the report is stable.
     unpriced: Mutex<Option<(String, UnixMillis)>>,
 }
 
@@ -75,7 +75,8 @@ impl RuleCostCounts {
         }
     }
 
-    /// Counts the `cost` of a request under a rule with `hits.response_header`. There is no `response` after a disconnect.
+    /// Records the `cost` of a request under a rule with `hits.response_header`. `response` is `None` if the client
+    /// disconnected.
     pub(crate) fn record_header_cost(
         &self,
         cost: u64,
@@ -129,7 +130,8 @@ impl CostCounts {
         self.sum_by_rule(|shard| &shard.price_fallbacks)
     }
 
-    /// Returns models that recently paid a fallback price: at most one for each rule and worker.
+    /// Returns the models that were recently charged at a fallback price, because they have no configured price. Returns at
+    /// most one model per rule and worker.
     pub(crate) fn unpriced_models(&self, now: UnixMillis) -> BTreeSet<String> {
         let recent = |shard: &RuleCostCounts| {
             let last = shard
@@ -156,8 +158,8 @@ impl CostCounts {
         })
     }
 
-    /// Returns the rules that recently could not read a cost. An upstream may omit its cost header for ordinary requests, so a missing
-    /// header counts only if none was ever read.
+    /// Returns the rules for which a response's cost recently could not be read. A missing cost header counts only if the rule
+    /// has never read one, because an upstream may omit the header for ordinary requests.
     pub(crate) fn rules_with_unreadable_cost(&self, now: UnixMillis) -> Vec<String> {
         let is_recent = |at: &AtomicU64| UnixMillis(at.load(Relaxed)).plus(EVENT_TTL) > now;
         let rules = self.0.map_shards_per_key(|rule, shards| {

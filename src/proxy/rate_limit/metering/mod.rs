@@ -17,8 +17,8 @@ use weir_node::{Decider, Sharded};
 pub(crate) use meter::{ExchangeEnd, ResponseCostMeter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
-/// The rules whose costs come from responses, sorted by rule index. A long response retains only this, not the whole
-/// configuration.
+/// The rules whose costs come from responses, sorted by rule index. A long-running response holds this struct, so that it does
+/// not keep the whole configuration in memory.
 pub(crate) struct MeteredRules {
     decider: Decider,
     rules: Vec<(usize, MeteredRule)>,
@@ -26,7 +26,7 @@ pub(crate) struct MeteredRules {
 
 struct MeteredRule {
     name: String,
-    /// `None` for a cost in a response header.
+    /// The settings that convert token usage to hits. `None` if the rule reads its cost from a response header.
     token_cost: Option<Arc<TokenCost>>,
     counts: Arc<Sharded<RuleCostCounts>>,
 }

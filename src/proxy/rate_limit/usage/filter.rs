@@ -7,14 +7,14 @@ use super::{Framing, UsageScanner};
 /// The maximum bytes of an event to buffer. A usage event has about 500 bytes, so longer events are forwarded.
 const EVENT_BYTES_MAX: usize = 16 << 10;
 
-/// Removes the usage event from a stream. It buffers each event until that ends or contains a choice. Clients cannot use an
-/// incomplete event, so this adds no delay.
+/// Removes the token usage event from an LLM chat stream. Each event is buffered until it ends, or until it turns out to
+/// contain an entry of `choices`. Buffering adds no delay, because clients cannot use an incomplete event.
 #[derive(Default)]
 pub struct UsageEventFilter {
     pending_event: Vec<u8>,
     /// Whether part of the current event has already been forwarded.
     is_event_partly_forwarded: bool,
-    /// If the last byte ended an event, whether that event was removed.
+    /// Whether the event that ended at the last scanned byte was removed. `None` if that byte did not end an event.
     last_event_removed: Option<bool>,
 }
 

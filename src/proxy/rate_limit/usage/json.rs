@@ -1,7 +1,8 @@
 //! Finds the model, the token counts and the generated text in JSON that arrives in parts. Pure.
 //!
-//! It tracks only strings and nesting, and validates nothing: SDKs accept unpaired surrogates and `NaN`, so rejecting those would let a
-//! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
+//! The scanner tracks only strings and nesting, and validates nothing. SDKs accept invalid JSON such as unpaired surrogates and
+//! `NaN`. If the scanner rejected it, a client could avoid being charged by making the model produce such output. Keys are
+//! compared as written, without decoding escapes.
 
 use super::observed::{BodyPosition, ObservedUsage, ShortText, UsageField};
 use super::string;
@@ -28,7 +29,7 @@ pub(super) struct JsonScanner {
 pub(super) struct DocumentSummary {
     has_usage: bool,
     has_generated_text: bool,
-    /// Whether the document has a choice, even an empty one, or an error.
+    /// Whether the document has an error or an entry in `choices`, even an empty entry.
     pub(super) has_output: bool,
     is_last_event: bool,
 }
@@ -57,7 +58,7 @@ enum JsonScope {
     Message,
     /// The response in an event of OpenAI's Responses API.
     Response,
-    /// The block of Anthropic's `content_block_start` event, and the model that takes over in a `fallback` block.
+    /// The content block of Anthropic's `content_block_start` event.
     ContentBlock,
     FallbackModel,
     Usage,
@@ -78,7 +79,8 @@ enum ValueRole {
     FinishReason,
     Count(UsageField),
     GeneratedText,
-    /// Text in the Responses API, and a container of text in Anthropic's.
+    /// The `delta` field. In OpenAI's Responses API it is generated text; in Anthropic's API it is an object that contains the
+    /// text.
     Delta,
     Container(JsonScope),
 }
@@ -92,7 +94,7 @@ impl JsonScanner {
         }
     }
 
-    /// Abandons the current document, and returns its contents.
+    /// Returns the summary of the current document, and resets the scanner for the next document.
     pub(super) fn take_summary_and_reset(&mut self) -> DocumentSummary {
         (self.state, self.depth, self.ignored_nesting_depth, self.role) = (State::Structure, 0, 0, None);
         self.current_token.clear();

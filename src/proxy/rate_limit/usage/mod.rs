@@ -3,12 +3,12 @@
 //! The [`UsageScanner`] takes a response body in arbitrary parts, in bounded memory, and removes the framing of server-sent
 //! events.
 //!
-//! - `json`: finds the values in each document.
-//! - `observed`: interprets them.
-//! - `request`: reads a request body, and asks for its usage.
-//! - `filter`: removes the event that answers this.
+//! - `json`: finds the model, token counts and text in each document.
+//! - `observed`: computes the token usage from those values.
+//! - `request`: reads a request body, and edits it to request a usage event.
+//! - `filter`: removes that usage event from the response.
 //! - `string`: finds the end of a JSON string.
-//! - `reference`: the model for tests and fuzzing.
+//! - `reference`: the reference implementation for tests and fuzzing.
 
 mod filter;
 mod json;
@@ -46,12 +46,12 @@ enum Framing {
     SseFieldName(u8),
     SseData,
     SseOtherLine,
-    /// A line feed now belongs to the previous line.
+    /// The last byte was a carriage return. If a line feed follows, it is part of the same line ending.
     AfterCarriageReturn,
 }
 
 impl UsageScanner {
-    /// Sets the model that applies until the response names one.
+    /// Sets the model name to use until the response reports its own.
     pub fn set_default_model(&mut self, model: &str) {
         self.observed.model.push(model.as_bytes());
     }
@@ -84,7 +84,8 @@ impl UsageScanner {
             (Framing::AfterCarriageReturn, b'\n') => (Framing::SseFieldName(0), rest),
             (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::SseFieldName(0), bytes),
             (line, b'\n' | b'\r') => {
-                // An empty line ends the event, so a malformed one does not affect the next.
+                // An empty line ends the event. The JSON scanner is reset, so that a malformed event does not affect the next
+                // one.
                 event = (line == Framing::SseFieldName(0)).then(|| self.json.take_summary_and_reset());
                 match byte {
                     b'\r' => (Framing::AfterCarriageReturn, rest),

@@ -6,7 +6,8 @@ use weir_core::{LlmTokens, TokenCost};
 
 /// The typical number of bytes per token in English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
-/// The maximum iterations tracked, which exceeds any server-side tool loop. Further iterations are added to the last one.
+/// The maximum number of model runs tracked per response. It is more than any server-side tool loop needs. Further runs are
+/// added to the last tracked run.
 const MODEL_RUNS_MAX: usize = 256;
 
 /// The values found in a response. Streams report cumulative counts, so a later value replaces an earlier one, unless it is zero.
@@ -14,8 +15,8 @@ const MODEL_RUNS_MAX: usize = 256;
 pub struct ObservedUsage {
     /// The counts, indexed by [`UsageField`].
     pub token_counts: [Option<u32>; 8],
-    /// The entries of Anthropic's `usage.iterations`. No other field reports the tokens of compactions, advisors and models
-    /// that declined.
+    /// The entries of Anthropic's `usage.iterations`, one per model run. Only this field reports the tokens used by context
+    /// compaction, by advisor models and by models that declined the request.
     pub model_runs: Vec<ModelRun>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,
@@ -98,7 +99,8 @@ impl ObservedUsage {
             .filter(|_| has_ended && has_output && !self.is_provisional)
     }
 
-    /// Records a count. Servers write zero for counts that they do not repeat, and under the names of other APIs.
+    /// Records a token count. A zero does not overwrite a known count, because servers send zero as a placeholder for counts
+    /// reported earlier and for the fields of other APIs.
     pub(super) fn set_token_count(&mut self, field: UsageField, count: u32) {
         let known = &mut self.token_counts[field as usize];
         *known = known.filter(|_| count == 0).or(Some(count));
@@ -110,7 +112,8 @@ impl ObservedUsage {
         }
     }
 
-    /// Divides the `total` of the request among its models. Tokens without a model of their own belong to that of the response.
+    /// Splits the request's `total` tokens by model. Tokens that are not attributed to a specific model are assigned to the
+    /// response's model.
     #[must_use]
     pub fn tokens_by_model(&self, mut total: LlmTokens) -> Vec<(String, LlmTokens)> {
         let mut parts = Vec::new();

@@ -19,7 +19,7 @@ pub(crate) fn scan(body: &[u8], part_bytes: usize) -> ObservedUsage {
     scanner.observed().clone()
 }
 
-/// Returns the bytes of `body` that pass the filter in parts of `part_bytes`.
+/// Feeds `body` to the usage event filter in parts of `part_bytes` bytes, and returns the filter's output.
 pub(crate) fn filter_events_in_parts(body: &[u8], part_bytes: usize) -> Vec<u8> {
     let (mut filter, mut scanner, mut passed) =
         (UsageEventFilter::default(), UsageScanner::default(), Vec::new());
@@ -69,7 +69,8 @@ pub(crate) fn assert_request_matches_serde(body: &[u8]) {
     }
 }
 
-/// Asserts that the scanner agrees with `serde_json`, for each of `documents` as a body and for all of them as a stream.
+/// Asserts that the scanner finds the same values as `serde_json`. Checks each of `documents` as a separate body, and then all
+/// of them as one event stream.
 pub(crate) fn assert_scanner_matches_serde(documents: &[Object], part_bytes: usize) {
     let mut streams = [
         ("\n", String::new()),

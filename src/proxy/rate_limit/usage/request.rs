@@ -20,7 +20,8 @@ pub struct LlmRequest {
     pub model: Option<String>,
     /// The name of the JSON field that lets other models answer, if the request has one.
     pub model_fallback_field: Option<&'static str>,
-    /// The change that makes a chat stream report its usage. `None` if the request is not streamed or already asks for usage.
+    /// The edit to the request body that makes a chat stream report its token usage. `None` if the request is not streamed or
+    /// already asks for usage.
     pub include_usage_edit: Option<BodyEdit>,
 }
 
@@ -39,8 +40,8 @@ pub enum LlmRequestError {
     /// The body is not valid JSON. Holds the offset of the first unexpected byte.
     #[error("the request body must be one uncompressed JSON object (syntax error at byte {0})")]
     Syntax(usize),
-    /// A member is duplicated or spelled differently. Parsers differ in the duplicate that they keep, and some ignore case and
-    /// separators.
+    /// A JSON field appears more than once, or with a nonstandard spelling. This is ambiguous: parsers differ in which
+    /// duplicate they keep, and some ignore case and separators in names.
     #[error("`{0}` must appear at most once, with exactly this spelling")]
     AmbiguousField(&'static str),
     /// A member has the wrong type. Some servers would convert `1` or `"yes"` to `true`.
@@ -83,7 +84,7 @@ impl LlmRequest {
 }
 
 fn parse_model_name(json: &[u8]) -> Result<String, LlmRequestError> {
-    // Servers may trim a name, or end it at a NUL.
+    // Some servers trim a model name, or truncate it at a NUL byte.
     let is_valid = |name: &String| {
         (1..=MODEL_NAME_BYTES_MAX).contains(&name.len())
             && name.trim() == name
@@ -143,7 +144,7 @@ struct ScannedObject<'j> {
 }
 
 impl<'j> ScannedObject<'j> {
-    /// Scans the object that fills `json` from the offset `at`.
+    /// Scans the JSON object that starts at offset `at` and extends to the end of `json`.
     fn scan(json: &'j [u8], at: usize) -> Result<Self, LlmRequestError> {
         let mut cursor = Cursor { json, offset: at };
         cursor.expect(b'{')?;
@@ -212,7 +213,7 @@ impl<'j> ScannedObject<'j> {
     }
 }
 
-/// Returns the characters of `key` without case and separators, as lenient parsers compare them.
+/// Returns the bytes of `key` with case differences and separators removed. Lenient parsers compare keys in this form.
 fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
     let bytes = key.iter().take_while(|byte| **byte != 0);
     bytes
@@ -220,7 +221,8 @@ fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
         .map(u8::to_ascii_lowercase)
 }
 
-/// The bytes of numbers, literals, separators and whitespace. Comments and single quotes could hide a quote, and are not among them.
+/// Whether each byte value can be skipped: true for the bytes of numbers, literals, separators and whitespace. Comments and
+/// single quotes are not skippable, because they could hide a double quote from the scanner.
 static IS_SKIPPABLE_BYTE: [bool; 256] = {
     let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte < 128 {
@@ -246,7 +248,7 @@ impl Cursor<'_> {
         LlmRequestError::Syntax(self.offset)
     }
 
-    /// Returns the first byte that `is_skipped` rejects, and stays before it.
+    /// Advances while `is_skipped` returns true. Returns the next byte without consuming it.
     fn skip_while(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
         let rest = &self.json[self.offset..];
         let skipped = rest.iter().position(|byte| !is_skipped(*byte));
@@ -270,7 +272,8 @@ impl Cursor<'_> {
             .ok_or(self.syntax_error())
     }
 
-    /// Moves from after an opening quote to after the closing one. Returns the range between them.
+    /// Advances past the closing quote of a string, and returns the range of its content. The cursor must be just after the
+    /// opening quote.
     #[inline(always)]
     fn scan_string(&mut self) -> Result<Range<usize>, LlmRequestError> {
         let (content, rest) = string::split(&self.json[self.offset..], &mut false);

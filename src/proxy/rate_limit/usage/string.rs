@@ -3,8 +3,8 @@
 /// The bytes that are tested at once after an escaped quote.
 const SCAN_BLOCK_BYTES: usize = 32;
 
-/// Splits `bytes`, which start inside a JSON string, into the string's content and the bytes after its closing quote, if there
-/// is one. `is_escaped` carries a trailing backslash over to the next call.
+/// Splits `bytes`, which start inside a JSON string, at the closing quote. Returns the string's content and the bytes after the
+/// quote, or `None` for the latter if the string continues. `is_escaped` carries a trailing backslash over to the next call.
 #[inline(always)]
 pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Option<&'b [u8]>) {
     let start = usize::from(!bytes.is_empty() && std::mem::take(is_escaped));
@@ -46,7 +46,8 @@ fn short_string_end(bytes: &[u8]) -> Option<usize> {
     (at < 16 && bytes[at] == b'"').then_some(at)
 }
 
-/// Returns whether each quote after the first four bytes follows one or three backslashes. It has no branch, so it compiles to vectors.
+/// Returns whether every quote in `block` is escaped by one or three backslashes. The first four bytes are only context, and
+/// are not checked. The code has no branches, so that the compiler vectorizes it.
 #[inline]
 fn has_only_escaped_quotes(block: &[u8; SCAN_BLOCK_BYTES + 4]) -> bool {
     let may_end = |at: usize| {

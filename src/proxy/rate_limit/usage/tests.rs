@@ -1,4 +1,4 @@
-//! The scanner on the formats of real APIs, and against `serde_json` on generated documents.
+//! Tests the usage scanner on the formats of real APIs, and compares it with `serde_json` on generated documents.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -161,7 +161,8 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
 }
 
 fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
-    // Mostly the keys that have a meaning at this depth, so that long paths are common.
+    // For each nesting depth, mostly keys that the scanner recognizes there, so that generated documents often contain deeply
+    // nested usage fields.
     const SAMPLE_JSON_KEYS: [&str; 3] = [
         "model usage usage message response type delta choices content output x error content_block",
         "usage model prompt_tokens input_tokens output_tokens completion_tokens cache_read_input_tokens \

@@ -15,8 +15,8 @@ pub(crate) struct PathTrie {
     regex_matches: Vec<usize>,
 }
 
-/// The matches for one path, each list in order of precedence. Children are in a B-tree, so that clients cannot cause hash
-/// collisions.
+/// A trie node with the route matches for one path. Each list of matches is sorted by precedence. Child nodes are in a B-tree
+/// rather than a hash map, so that clients cannot cause hash collisions.
 #[derive(Clone, Default)]
 struct TrieNode {
     children: BTreeMap<Arc<str>, Arc<TrieNode>>,
@@ -24,7 +24,8 @@ struct TrieNode {
     path_len: usize,
     exact_matches: Vec<usize>,
     prefix_matches: Vec<usize>,
-    /// The prefix matches that end within the next segment, keyed by their part of that segment, longest first.
+    /// The prefix matches that end in the middle of the next path segment. Each entry is keyed by the start of the segment that
+    /// it matches. The longest key comes first.
     partial_segments: Vec<(Arc<str>, Vec<usize>)>,
 }
 
@@ -69,7 +70,7 @@ impl PathTrie {
         search.descend(&self.root, segments(request.path))
     }
 
-    /// Whether some match may accept only a part of the paths in `directory`, which has no trailing slash.
+    /// Returns whether paths under `directory` could match different routes. `directory` has no trailing slash.
     pub(crate) fn matches_may_differ_under(&self, directory: &str) -> bool {
         let mut names = directory.split('/').skip(1);
         let node = names.try_fold(&self.root, |node, name| {
@@ -129,7 +130,7 @@ impl Search<'_> {
 }
 
 impl TrieNode {
-    /// Returns the matches that end with `part` of the next segment, creating the list if needed.
+    /// Returns the list of prefix matches whose last segment is the partial segment `part`. Creates the list if needed.
     fn partial_segment_matches_mut(&mut self, part: &str) -> &mut Vec<usize> {
         let mut partials = self.partial_segments.iter();
         let known = partials.position(|(other, _)| **other == *part);
@@ -154,7 +155,7 @@ impl TrieNode {
     }
 }
 
-/// The segments of a rooted path; a trailing slash is an empty one.
+/// Splits an absolute path into its segments. A trailing slash produces an empty last segment.
 fn segments(path: &str) -> Split<'_, char> {
     path.strip_prefix('/').unwrap_or(path).split('/')
 }

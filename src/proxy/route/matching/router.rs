@@ -29,7 +29,7 @@ const HOST_BYTES_MAX: usize = 253;
 /// The searchable index of all routes.
 pub(crate) struct Router {
     candidates: Vec<MatchCandidate>,
-    /// The index of each listener, in configuration order. Listeners with the same routes share one.
+    /// The route index for each listener, in configuration order. Listeners with the same routes share one route index.
     routes_by_listener: Vec<Arc<ListenerRoutes>>,
 }
 
@@ -42,7 +42,7 @@ struct ListenerRoutes(Vec<(u16, HostIndex)>);
 struct HostIndex {
     exact: HashMap<Arc<str>, Arc<PathTrie>>,
     by_suffix: HashMap<Arc<str>, Arc<PathTrie>>,
-    /// The wildcards for exactly one label, keyed by the parent domain.
+    /// The routes for wildcard hosts that match exactly one DNS label, keyed by the parent domain.
     by_parent_domain: HashMap<Arc<str>, Arc<PathTrie>>,
     by_prefix: HashMap<Arc<str>, Arc<PathTrie>>,
     any_host: Arc<PathTrie>,

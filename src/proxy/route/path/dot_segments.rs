@@ -7,7 +7,8 @@ use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::Router;
 use crate::route::state::RouteState;
 
-/// Returns whether no interpretation of the raw path `sent` can bypass a route or a rule. `route` matches the normalized path.
+/// Returns whether the dot segments in the raw path `sent` can be forwarded unchanged. That is safe if no server's
+/// interpretation of them bypasses a route or a rule. `route` is the route that matches the normalized path.
 #[cold]
 pub(crate) fn may_keep_dot_segments(
     sent: &str,
@@ -22,21 +23,24 @@ pub(crate) fn may_keep_dot_segments(
     route.external_auth.is_none()
         && !router.routes_may_differ_under(request, directory)
         && route.destinations().all(|one| {
-            // `/login/../1`, `/login/../2` and so on would each have a counter.
+            // With a rule that counts by path, `/login/../1`, `/login/../2` and so on would each get a separate counter.
             !(one.charge_plan.has_path_selector_under(directory)
                 || has_parent && one.charge_plan.counts_by_path())
         })
 }
 
-/// Returns the prefix of `normal` that every interpretation of `sent` starts with, and whether `sent` has a `..`. Returns
-/// `None` if `sent` has no dot segments, or could escape the root.
+/// Returns the directory that the raw path `sent` stays in, however a server resolves its dot segments. The directory is a
+/// prefix of the normalized path `normal`. Also returns whether `sent` has a `..` segment.
+///
+/// Returns `None` if `sent` has no dot segments, or could escape the root.
 fn confining_directory<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
     let sent = sent.to_ascii_lowercase().replace("%2e", ".");
     // Some servers read these as separators or empty segments, so that a `..` would remove more.
     if sent.starts_with("//") || [";", "%3b", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
         return None;
     }
-    // Resolving all dots and skipping empty segments climbs at least as far as any other interpretation.
+    // Compute the worst case: no interpretation moves further up the directory tree than resolving all dot segments and
+    // skipping empty ones.
     let (mut depth, mut lowest, mut has_parent) = (0_usize, None::<usize>, false);
     for segment in sent.split('/').filter(|segment| !segment.is_empty()) {
         match segment {

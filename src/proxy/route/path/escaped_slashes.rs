@@ -6,10 +6,11 @@ use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::MatchedRoute;
 use crate::route::state::RouteState;
 
-/// Returns whether `request` gets the same route, limits and upstream path however a server interprets the encoded slashes in
+/// Returns whether `request` gets the same route, limits and upstream path under every interpretation of the encoded slashes in
 /// `path`. `find` looks up routes.
 ///
-/// Otherwise a client could present one path to Weir and another to the server, and bypass the policies of the latter.
+/// Without this check, Weir could see one path and the upstream another. A client could then bypass the policies of the path
+/// that the upstream serves.
 #[cold]
 pub(crate) fn are_escaped_slashes_unambiguous<'c>(
     path: &RequestPath<'_>,

@@ -1,7 +1,8 @@
-//! Routes a path with parameters, which servlet containers remove and other servers do not. Pure.
+//! Routes a path that has parameters, such as `/a;v=1`. Servlet containers remove such parameters, and other servers do not.
+//! Pure.
 //!
-//! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or
-//! without its parameters, whichever applies the restrictions of all interpretations.
+//! Weir does not know which kind of server its upstream is, and forwards parameters unchanged. It routes either the literal
+//! path or the path without parameters. The chosen form must enforce the restrictions of every interpretation.
 
 use weir_config::request::path::{
     EscapedSlashes, RawPath, RequestPath, last_parameter, normalize, parameter_variants, with_leading_slash,
@@ -47,8 +48,11 @@ struct PathVariant<'c> {
     lacks_route_parameters: bool,
 }
 
-/// Returns the route for a `path` with parameters. `request` has its literal form, which matches the route `literal`. Returns
-/// `None` if each choice would let some server bypass a restriction. `find` looks up one of `routes`.
+/// Selects the route for a `path` that has parameters, such as `/a;v=1`. Returns `None` if every choice would let a request
+/// bypass a restriction on some kind of server.
+///
+/// `request` contains the path with its parameters, and `literal` is the route that matches it. `find` looks up a route in
+/// `routes`.
 #[cold]
 pub(crate) fn route_with_parameters<'c>(
     (path, slashes): (&RequestPath<'_>, EscapedSlashes),
@@ -98,7 +102,8 @@ pub(crate) fn route_with_parameters<'c>(
         return Some((literal.route, literal.matched, PathForm::Literal));
     }
     let stripped = variants.iter().find(|variant| variant.path == path.counted())?;
-    // The routes do not expose the literal path of another upstream.
+    // Use the route of the path without parameters only if it forwards nothing, or has the same upstreams as the literal
+    // path's route. No route exposes the literal path on any other upstream.
     let is_exposed =
         !stripped.forwards_to_upstream() || stripped.config.upstreams().eq(literal.config.upstreams());
     (is_exposed && is_safe(stripped)).then_some((
@@ -134,7 +139,7 @@ pub(crate) fn has_percent_encoding(matched: &PathMatch) -> bool {
     }
 }
 
-/// Splits `path` after the last segment for which `matched` includes a parameter.
+/// Splits `path` after the last segment that has a parameter in the route's path condition `matched`.
 fn split_at_parameter<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p str)> {
     let start = match matched {
         PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => last_parameter(text),
@@ -149,8 +154,8 @@ impl PathVariant<'_> {
         self.config.upstreams().next().is_some()
     }
 
-    /// Returns whether routing by this variant applies all restrictions and limits of `other`. Limits count the request as
-    /// `counted`.
+    /// Returns whether routing by this variant enforces all restrictions and rate limits of the variant `other`. `counted` is
+    /// the path that rate limits use as the request's key.
     fn is_as_strict_as(&self, other: &Self, counted: &str, slashes: EscapedSlashes) -> bool {
         let paths = (&*self.path, &*other.path);
         let has_same_key = rate_limit_path(&other.path, slashes).is_some_and(|key| key == counted);
@@ -173,8 +178,8 @@ impl PathVariant<'_> {
                 }))
     }
 
-    /// Returns whether rewriting the `literal` path gives each server the same path as rewriting that server's variant under
-    /// its own route.
+    /// Returns whether this route's rewrite of the `literal` path is correct for every kind of server. Each server must
+    /// interpret the result as the path that it would get if its own variant were routed and rewritten.
     fn rewrites_consistently(&self, literal: &str, variants: &[Self], slashes: EscapedSlashes) -> bool {
         if variants.iter().all(|variant| variant.path_rewrite().is_none()) {
             return true;
@@ -248,7 +253,8 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
                 && equals_unless_other_default(&own.query, &theirs.query)
         })
     };
-    // Changes of headers and queries are meant for the route's own upstreams.
+    // Header and query changes are compared only if the routes share an upstream, because they are specific to a route's
+    // upstreams.
     let shares_upstream = route
         .upstreams()
         .any(|own| other.upstreams().any(|theirs| own == theirs));
@@ -263,7 +269,7 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
         && equals_unless_other_default(&own.ip_restriction, &theirs.ip_restriction)
         && equals_unless_other_default(&own.user_agents, &theirs.user_agents)
         && own.body_bytes_max.unwrap_or(u64::MAX) <= theirs.body_bytes_max.unwrap_or(u64::MAX)
-        // CORS grants access.
+        // The arguments are reversed, because CORS grants access instead of restricting it.
         && equals_unless_other_default(&theirs.cors, &own.cors)
         && (!shares_upstream || has_changes())
 }

@@ -68,10 +68,11 @@ impl RouteAuth {
         self.verify_sources(&self.sources, directory, credentials, now)
     }
 
-    /// Returns the caller as this route would identify it, given that `other` has identified the request as `caller`. `None` if
-    /// this route would reject that credential.
+    /// Checks whether this route accepts the credential with which the route `other` authenticated `caller`. Returns the caller
+    /// as this route identifies it, or `None` if this route rejects the credential.
     ///
-    /// Other credentials in the request do not count, because guessing them would escape the limits on failed logins.
+    /// Other credentials in the request are ignored. Checking them would let a client guess credentials without hitting the
+    /// limits on failed logins.
     pub(crate) fn reverify_caller<'d>(
         &self,
         directory: &'d ConsumerIndex,
@@ -141,7 +142,7 @@ impl RouteAuth {
                 _ => self.rejection(rejection.unproven),
             })
         })?;
-        // Before the access check, so that the log names a consumer that is then forbidden.
+        // Report the caller before the access check, so that the log names the consumer even if access is denied.
         on_identified(&caller);
         if self.access.admits(&caller) {
             Ok(caller)

@@ -25,7 +25,7 @@ pub(crate) struct PolicyChecks {
     session_cookie: Option<SessionCookie>,
 }
 
-/// The values of a request that its response needs. They are boxed, because most routes have none.
+/// The policy values that are saved from a request for use in its response. They are boxed, because most routes need none.
 #[derive(Default)]
 pub(crate) struct RequestPolicyState {
     cors_origin: Option<Box<HeaderValue>>,
@@ -84,8 +84,8 @@ impl PolicyChecks {
             .is_none_or(|agents| check_user_agent(agents, headers).is_ok())
     }
 
-    /// Checks a request, and records in `state` the values that its response needs. Returns the response to a CORS preflight,
-    /// which is neither IP-restricted nor counted.
+    /// Checks a request against the policies, and saves in `state` the values needed for the response. If the request is a CORS
+    /// preflight, returns the response to it. Preflights are exempt from IP restrictions and rate limits.
     ///
     /// # Errors
     /// A policy rejects the request.

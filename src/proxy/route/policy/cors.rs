@@ -60,7 +60,7 @@ impl Cors {
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, methods),
-            // Gateway API requires it on preflight responses too.
+            // Gateway API requires this header on preflight responses too.
             (ACCESS_CONTROL_EXPOSE_HEADERS, self.exposed_headers.as_ref()),
             (ACCESS_CONTROL_ALLOW_HEADERS, headers),
             (ACCESS_CONTROL_MAX_AGE, self.max_age.as_ref()),
@@ -88,7 +88,7 @@ impl Cors {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, WILDCARD);
             return;
         };
-        // Without this, a cache could serve one origin the response for another.
+        // Without `Vary: Origin`, a cache could serve a response to a different origin than the one it was made for.
         headers.append(VARY, HeaderValue::from_name(ORIGIN));
         let Some(origin) = origin.filter(|origin| allowed.iter().any(|one| matches_origin(one, origin)))
         else {

@@ -1,4 +1,5 @@
-//! Issues session cookies. They are random, so every node maps them to the same endpoint without sharing any state.
+//! Issues session affinity cookies. A cookie is a random value that every node maps to the same endpoint, so nodes share no
+//! session state.
 
 use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};

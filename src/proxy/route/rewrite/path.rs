@@ -3,8 +3,8 @@
 use weir_config::request::path::{EscapedSlashes, PathError, RawPath, normalize};
 use weir_config::{PathChange, PathMatch};
 
-/// Applies `change` to the normalized `path`, which matched `matched`. The parts that remain keep their `raw` spelling. The
-/// result may be empty.
+/// Rewrites the normalized `path` according to `change`. `matched` is the path condition that selected the route. Unchanged
+/// parts of the path keep the client's spelling from `raw`. The result may be empty.
 ///
 /// # Errors
 /// The replacement produces an invalid path.
@@ -43,7 +43,7 @@ pub(crate) fn rewrite_path(
     }
 }
 
-/// The prefix that `change` removes from `path`, unless that is only the root.
+/// Returns the prefix that `change` removes from `path`, or `None` if it removes no prefix or only `/`.
 pub(crate) fn removed_prefix<'p>(change: &PathChange, matched: &PathMatch, path: &'p str) -> Option<&'p str> {
     let prefix = match change {
         PathChange::Prefix(_) => path.get(..prefix_len(path, matched)),

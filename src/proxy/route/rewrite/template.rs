@@ -64,7 +64,8 @@ impl Templates {
         self.expand(changes, input, |value| String::from_utf8(value).ok())
     }
 
-    /// Expands the templates in `changes`. If a value to set or replace expands to nothing, its name is removed instead.
+    /// Expands the templates in `changes`. If the value of a set or replace operation expands to nothing, the header or query
+    /// parameter is removed instead.
     fn expand<N: Clone, V: Clone + AsRef<[u8]>>(
         &self,
         changes: &Changes<N, V>,

@@ -62,7 +62,7 @@ fn a_path_is_rewritten_below_its_prefix_as_a_whole_or_by_a_pattern() {
             "h/foo/bar?q=%2F/../",
             "/bar?q=%2F/../",
         ),
-        // The prefix that matched, where there are several.
+        // With several prefixes, the one that matched is stripped.
         (
             "matches: [{path_prefix: /a}, {path_prefix: /a/b}], strip_prefix: true",
             "h/a/b/c",
@@ -79,16 +79,16 @@ fn a_path_is_rewritten_below_its_prefix_as_a_whole_or_by_a_pattern() {
             "h/u/7/x",
             "/u/7/x",
         ),
-        // What begins with a group has a slash before it.
+        // A replacement that starts with a capture group gets a leading slash.
         ("rewrite: {regex: '/u/?(.*)', replacement: $1}", "h/u/x", "/x"),
         ("rewrite: {regex: '/u/?(.*)', replacement: $1}", "h/u/?q", "/?q"),
-        // A replacement cannot be led out of its directory.
+        // Capture groups that form `..` cannot escape the replacement's directory.
         (
             "rewrite: {regex: '/(.)x(.)/.*', replacement: '/files/$1$2/'}",
             "h/.x./a",
             "/",
         ),
-        // What is left of a path goes as it was written, without dot segments.
+        // The rest of the path keeps the client's spelling, but dot segments are resolved.
         ("path_prefix: /", "h/a//b/../%7e?%7e//..", "/a//%7e?%7e//.."),
         (
             "path_prefix: /img, strip_prefix: true",
@@ -112,7 +112,7 @@ fn a_path_is_rewritten_below_its_prefix_as_a_whole_or_by_a_pattern() {
             "h/a//b",
             "/a//b",
         ),
-        // No path that others take for a host.
+        // A leading `//` is collapsed, because servers could read the next segment as a host.
         ("path_prefix: /", "h//a.test/admin", "/a.test/admin"),
         (
             "path_prefix: /img, strip_prefix: true",
@@ -153,7 +153,7 @@ fn a_redirect_changes_what_it_names_and_leaves_the_rest() {
         ),
         ("scheme: https", "a.test/x//%7e", "https://a.test/x//%7e"),
         ("path: /new", "//evil.test/x", "/new"),
-        // What looks like another host stays a path of this one.
+        // A path that looks like another host name does not change the redirect's host.
         ("scheme: https", "a.test//evil.test/%2e%2e", "https://a.test/"),
         ("path: /new", "/x", "/new"),
     ] {

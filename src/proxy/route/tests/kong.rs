@@ -119,7 +119,8 @@ fn select_kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Opt
         "/" if path == "/" => "",
         rest => rest,
     };
-    // Where nothing is left, the slash at the end is the client's; that of the root is the service's.
+    // If no path remains after stripping, the trailing slash follows the client's path. For a request to `/`, it follows the
+    // service's path.
     let ends_in_slash = if path == "/" { base } else { &path }.ends_with('/');
     let slash = match rest {
         "" if !ends_in_slash && base != "/" => "",

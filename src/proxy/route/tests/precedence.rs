@@ -41,10 +41,10 @@ fn the_most_specific_match_takes_the_request() {
         // "Exact" path match goes first.
         ("h/api/v1/users", &[], "api-exact"),
         ("h/api/v1/users/", &[], "api-slash"),
-        // ... whatever else a prefix matches.
+        // An exact path wins even if a prefix route matches more conditions.
         ("POST h/api/v1/users?debug", &[beta], "api-exact"),
         ("h/", &[], "root"),
-        // A regular expression stands between the two, and matches the whole path or nothing.
+        // A regular expression ranks below an exact path and above a prefix. It must match the whole path.
         ("h/api/v1/users/7", &[], "api-regex"),
         ("h/api/v9/users", &[], "api-regex"),
         ("h/api/v1/users/7/x", &[], "api-v1"),
@@ -53,9 +53,9 @@ fn the_most_specific_match_takes_the_request() {
         ("h/api/v1/x", &[], "api-v1"),
         ("h/api/v2", &[], "api"),
         ("h/api/", &[], "api"),
-        // ... whatever else a shorter one matches.
+        // The longer prefix wins even if a shorter one matches more conditions.
         ("POST h/api/v1/x", &[beta], "api-v1"),
-        // "matched by path element": no part of a segment is a prefix.
+        // "matched by path element": a prefix matches only whole segments.
         ("h/apis", &[], "catch-all"),
         ("h/api/v10", &[], "api"),
         ("h/API", &[], "catch-all"),
@@ -75,7 +75,7 @@ fn the_most_specific_match_takes_the_request() {
             &[("x-version", "beta"), ("accept-language", "de")],
             "api-beta-de",
         ),
-        // Values compare with case and as a whole, of any line.
+        // Header values are compared in full and case-sensitively. Any line of a repeated header may match.
         ("h/api", &[("x-version", "Beta")], "api"),
         ("h/api", &[("x-version", "beta2")], "api"),
         ("h/api", &[("x-version", "alpha"), beta], "api-beta"),
@@ -86,16 +86,16 @@ fn the_most_specific_match_takes_the_request() {
         ("h/api?debug=1&depth=12", &[], "api-debug-deep"),
         ("h/api?debug=1&depth=x", &[], "api-debug"),
         ("h/api?Debug", &[], "api"),
-        // Encoded names and values mean the same; of several the first counts.
+        // Query names and values are decoded before comparison. Only the first value of a repeated parameter counts.
         ("h/api?%64ebug&depth=%31", &[], "api-debug-deep"),
         ("h/api?debug&depth=x&depth=1", &[], "api-debug"),
         ("h/api?debug", &[beta], "api-beta-debug"),
-        // Among regular expressions: the method, then the order of the configuration.
+        // Among regular expressions, a method match wins first, and then configuration order decides.
         ("h/items/abc", &[], "regex-first"),
         ("h/items/1", &[], "regex-second"),
         ("DELETE h/items/abc", &[], "regex-delete"),
         ("DELETE h/items/1", &[], "regex-second"),
-        // One of several matches is enough, each with the rank of its own.
+        // A route applies if any of its matches does. Each match is ranked separately.
         ("POST h/one", &[], "either"),
         ("h/two/x", &[], "either"),
         ("POST h/two/x", &[], "catch-all"),
@@ -105,32 +105,32 @@ fn the_most_specific_match_takes_the_request() {
         ("shop.test/", &[], "shop"),
         ("shop.test/api/v1/users", &[], "shop-api"),
         ("shop.test/cart", &[], "shop"),
-        // Case, port and the root's dot do not matter.
+        // The host's case, port and trailing dot are ignored.
         ("SHOP.Test:8080/x", &[], "shop"),
         ("shop.test./x", &[], "shop"),
         ("[::1]:80/x", &[], "v6"),
         ("[::1]/x", &[], "v6"),
-        // "Characters in a matching hostname": the longer wildcard; "*.example.com" matches any labels before it
-        // and not the name itself.
+        // "Characters in a matching hostname": the longer wildcard wins. "*.example.com" matches subdomains at any depth, but
+        // not "example.com" itself.
         ("a.shop.test/cart/1", &[], "any-shop"),
         ("a.b.shop.test/cart", &[], "any-shop"),
         ("a.eu.shop.test/cart", &[], "any-eu-shop"),
         ("eu.shop.test/cart", &[], "any-shop"),
         ("A.EU.shop.test.:1/cart", &[], "any-eu-shop"),
         ("xshop.test/cart", &[], "catch-all"),
-        // What the routes of a host do not take falls through to those of the next.
+        // A request that matches no route of its host falls through to the next less specific host.
         ("a.eu.shop.test/api", &[], "shop-api"),
         ("a.shop.test/api/v1/users", &[], "shop-api"),
         ("a.shop.test/x", &[], "catch-all"),
         // "the FIRST matching rule (in list order)".
         ("h/same", &[("x-b", "1"), ("x-a", "1")], "first"),
         ("h/same", &[("x-b", "1")], "second"),
-        // Paths compare in normal form, on both sides.
+        // Both the request path and the route's path are normalized before comparison.
         ("h/%61pi//x/../v1/./users", &[], "api-exact"),
         ("h/api/v1/users%2F", &[], "api-v1"),
         ("h/caf%C3%a9", &[], "encoded"),
         ("h//", &[], "root"),
-        // A host that is no name at all.
+        // The host is empty or not a valid name.
         ("/x", &[], "catch-all"),
         (".shop.test/cart", &[], "any-shop"),
     ];

@@ -1,4 +1,4 @@
-//! Random routes and requests: the router agrees with the order of precedence, applied to every match.
+//! Tests the router with random routes and requests, against a reference that ranks every match by the documented precedence.
 
 use std::cmp::Reverse;
 

@@ -25,7 +25,8 @@ const DOCUMENT_BYTES_MAX: usize = 512 << 10;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir");
-/// The Kubernetes API server returns 406 unless the media type of RFC 7517 §8.5 is accepted.
+/// The `Accept` header of a fetch. It includes the JWKS media type (RFC 7517 §8.5), without which the Kubernetes API server
+/// returns 406.
 const ACCEPT: HeaderValue = HeaderValue::from_static("application/json, application/jwk-set+json, */*;q=0.1");
 
 /// Why a fetch failed.
@@ -88,7 +89,7 @@ async fn fetch_document(url: &JwksUrl, keys: &JwksCache, connector: &Connector) 
         let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
         MaybeTlsStream::Tls(Box::new(tls.connect(&url.host, socket).await?))
     } else {
-        // A proxy could replace keys that are sent in plaintext.
+        // Plaintext fetches bypass any outbound proxy, because the proxy could replace the keys.
         MaybeTlsStream::Plain(Socket(connector.connect_direct(&url.host, url.port).await?))
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
@@ -107,7 +108,7 @@ async fn fetch_document(url: &JwksUrl, keys: &JwksCache, connector: &Connector) 
         .to_bytes())
 }
 
-/// Reads the file for each fetch, because the kubelet rotates service account tokens.
+/// Reads the bearer token from `path`. The file is read for each fetch, because the kubelet rotates service account tokens.
 async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
     let mut token = String::new();
     let mut file = tokio::fs::File::open(path).await?.take(TOKEN_BYTES_MAX as u64);

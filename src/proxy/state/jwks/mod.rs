@@ -24,7 +24,7 @@ use fetch::refresh_jwks;
 
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
-/// Minimum interval between fetches caused by unknown keys, because any client can name one.
+/// The minimum interval between fetches that an unknown key ID triggers. Any client can send a token with an unknown key ID.
 const REFETCH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Maximum backoff after consecutive failures; the first is one second.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -56,7 +56,8 @@ impl Default for JwksSignals {
 }
 
 impl JwksSignals {
-    /// Starts a fetch of each JWKS that lacked a requested key, unless it was just fetched for that reason.
+    /// Triggers a fetch of each JWKS that lacked a requested key. A JWKS is skipped if an unknown key has recently triggered
+    /// its fetch.
     pub(crate) fn report_unknown_key(&self) {
         self.unknown_key_seen.notify_waiters();
     }

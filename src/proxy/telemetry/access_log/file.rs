@@ -7,8 +7,8 @@ use std::path::Path;
 
 use rustix::fs::{Access, access};
 
-/// Opens a file for appending, and creates its directory if necessary. A pipe is nonblocking: one without a reader is an error, and a
-/// stalled one can be reopened.
+/// Opens a file for appending, and creates its directory if necessary. A named pipe is opened in nonblocking mode, so that
+/// opening fails if the pipe has no reader, and a stalled pipe can be reopened.
 pub(super) fn open(path: &Path) -> io::Result<File> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;

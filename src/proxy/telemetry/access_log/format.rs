@@ -37,7 +37,8 @@ pub(super) struct LogLine<'a> {
     pub(super) rule: Option<&'a str>,
     pub(super) window: Option<&'a str>,
     pub(super) reason: Option<&'static str>,
-    /// The rule that denied the request, or else has the least remaining. `counted` is the client as this rule counts it.
+    /// The rule that denied the request, or else the rule with the fewest remaining hits. The `counted` field holds the
+    /// client's identity under this rule.
     pub(super) counted_by: Option<&'a str>,
     pub(super) counted: Option<Cow<'a, str>>,
     /// The shadow rules that would have denied the request.
@@ -118,7 +119,7 @@ impl LogLine<'_> {
     }
 
     fn push_costs(&self, line: &mut String) {
-        // Lines without token usage get no extra fields, because parsers rely on their last field.
+        // A line without token usage gets no extra fields, because log parsers rely on which field comes last.
         let Some(tokens) = self.tokens else { return };
         if self.cost.is_empty() {
             line.push_str(" -");
@@ -172,27 +173,28 @@ pub(super) fn protocol(version: Version) -> &'static str {
     }
 }
 
-/// Converts `time`. No real clock is outside the range of jiff.
+/// Converts `time` to a `Timestamp`. Every realistic clock value is within the range that jiff supports.
 fn timestamp(time: SystemTime) -> Timestamp {
     Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
-/// Appends a space and the result of [`millis`], or a dash. Formatting it as a float takes five times as long.
+/// Appends a space and the duration from [`millis`], or a dash if there is none. Uses integer formatting, which is five times
+/// as fast as float formatting.
 fn push_millis(line: &mut String, millis: Option<f64>) {
     let Some(millis) = millis else {
         return line.push_str(" -");
     };
     let (micros, mut digits) = ((millis * 1e3).round() as u64, itoa::Buffer::new());
     line.extend([" ", digits.format(micros / 1000)]);
-    // The added 1 keeps the leading zeros.
+    // Adding 1000 preserves the leading zeros of the fraction. The slice then drops the extra digit.
     let fraction = digits.format(1000 + micros % 1000)[1..].trim_end_matches('0');
     if !fraction.is_empty() {
         line.extend([".", fraction]);
     }
 }
 
-/// Appends `separator` and `text`, or a dash without text. Characters that could end a field or a line, or control a terminal,
-/// are escaped as in nginx: `\x22`.
+/// Appends `separator` and then `text`, or a dash if there is no text. Characters that could end a field or a line, or control
+/// a terminal, are escaped as in nginx: `\x22`.
 fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
     line.push_str(separator);
     let Some(text) = text else { return line.push('-') };

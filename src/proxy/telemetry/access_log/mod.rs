@@ -26,13 +26,13 @@ use weir_telemetry::output::{self, OutputOptions, QueuedOutput};
 
 use format::{LogLine, TextBuffers, truncate_utf8};
 
-/// The options of the log writer. Its pause saves a wake-up and a system call for most lines.
+/// The options of the log writer. The writer pauses between writes, which saves a wake-up and a system call for most lines.
 pub(crate) const OUTPUT_OPTIONS: OutputOptions = OutputOptions {
     idle_pause: Duration::from_millis(10),
     ..OutputOptions::new("the access log")
 };
 
-/// The maximum length of a logged method: twice that of the methods in use.
+/// The maximum logged length of an HTTP method, in bytes. It is twice the length of the longest methods in use.
 const METHOD_BYTES_MAX: usize = 32;
 
 /// An open access log. Dropping it does not block, and queued lines are still written. A worker may drop it, when its last
@@ -127,7 +127,7 @@ impl AccessLog {
     }
 }
 
-/// The outcome of a request, which is known once its response headers are.
+/// The outcome of a request, recorded when its response headers are available.
 pub(crate) struct RequestOutcome {
     pub(crate) request_id: HeaderValue,
     pub(crate) status: StatusCode,

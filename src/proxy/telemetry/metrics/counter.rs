@@ -73,7 +73,8 @@ pub(crate) struct WorkerCounters {
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) requests_shed: Count,
     pub(crate) connections_shed: Count,
-    /// Requests with a forwarding header from an untrusted address. This and the next field are the totals of `Traffic`.
+    /// Requests with a forwarding header from an untrusted address. This field and `direct_connections` are summed into
+    /// `TrafficTotals`.
     pub(crate) untrusted_forwarded_requests: Count,
     pub(crate) direct_connections: Count,
     pub(crate) upstream_connections_opened: Count,

@@ -90,9 +90,9 @@ pub struct ProxySnapshot {
     pub admitted: u64,
     /// Requests that a rate limit denied.
     pub denied: u64,
-    /// Denied requests that lacked only local tokens (bounded mode); peers may still have had some.
+    /// Requests denied in bounded mode because this node had run out of tokens, although peers may still have had some.
     pub denied_short: u64,
-    /// Denied requests in a bounded mode window of which this node has no share.
+    /// Requests denied in bounded mode because this node was assigned no share of the window's tokens.
     pub denied_without_share: u64,
     /// The requests that each rule denied, or would have denied.
     pub denials: Vec<DenialStats>,
@@ -337,7 +337,7 @@ impl ProxyMetrics {
         self.costs.unpriced_models(wall_clock()).into_iter().collect()
     }
 
-    /// Returns the set in which the proxy raises problems.
+    /// Returns the set of problems that the proxy reports to operators.
     #[doc(hidden)]
     #[must_use]
     pub fn problems(&self) -> &Arc<Problems> {

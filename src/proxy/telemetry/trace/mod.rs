@@ -73,8 +73,8 @@ impl RequestTracer {
         }))
     }
 
-    /// Starts the span of a request, if it is sampled. The caller's sampling decision applies only if it `is_trusted`;
-    /// otherwise any client could have all its requests traced.
+    /// Starts the span of a request, if the request is sampled. The sampling decision in the incoming trace context is honored
+    /// only if `is_trusted` is true. This prevents arbitrary clients from forcing their requests to be traced.
     #[cold]
     pub(crate) fn start_span(
         &self,
@@ -192,7 +192,8 @@ impl RequestSpan {
     }
 }
 
-/// Returns the name of a known method, or `_OTHER`. Clients can invent any number of methods, and a collector stores each.
+/// Returns the name of a known HTTP method, or `_OTHER`. This bounds the number of values that a collector stores, because
+/// clients can invent methods.
 fn method_label(method: &Method) -> &'static str {
     const KNOWN: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
     KNOWN.into_iter().find(|it| method == it).unwrap_or("_OTHER")

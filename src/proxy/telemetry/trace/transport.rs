@@ -64,7 +64,8 @@ impl OtlpHttpClient {
 
 #[async_trait::async_trait]
 impl HttpClient for OtlpHttpClient {
-    /// Blocks the SDK's export thread, which has no runtime. The runtime ends with the request, and closes its sockets.
+    /// Sends `request` on a temporary tokio runtime, because the SDK's export thread has none. Blocks that thread until the
+    /// request ends. Dropping the runtime then closes its sockets.
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async { tokio::time::timeout(self.timeout, self.send(request)).await? })

@@ -4,7 +4,7 @@ use super::external::{start_auth_service, start_gateway as with_service};
 use super::jwt::send_get;
 use crate::tests::*;
 
-/// `ann:right` and `ann:wrong`.
+/// The header of a valid login, `ann:right`. The invalid login below is `ann:wrong`.
 const VALID_LOGIN: &str = "Authorization: Basic YW5uOnJpZ2h0";
 const INVALID_LOGIN: &str = "Authorization: Basic YW5uOndyb25n";
 const PASSWORD_HASH: &str = "sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78";
@@ -156,7 +156,7 @@ async fn concurrent_guesses_cannot_overrun_the_limit() {
         while gateway.metrics().in_flight < 3 {
             tokio::task::yield_now().await;
         }
-        // The third waits for them. Disconnecting does not refund a guess.
+        // The third request waits for the two pending logins. They still count as failures after their clients disconnect.
         drop(pending);
         assert_eq!(third.read_message().await.status(), 429);
         assert!(requests.is_empty());

@@ -122,7 +122,7 @@ async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
                 401
             );
         }
-        // A slow machine may reach the end of the pause.
+        // On a slow machine, the minimum interval between fetches may elapse and allow another fetch.
         assert!(provider.connection_count() <= 6);
     })
     .await;

@@ -41,7 +41,8 @@ pub(crate) async fn send_get(gateway: &Gateway, path: &str, fields: &str) -> Htt
         .await
 }
 
-/// The first status other than 503, which a slow machine returns while keys are being fetched.
+/// Repeats a request until the status is not 503, and returns that status. On a slow machine, the gateway returns 503 while it
+/// fetches the keys.
 pub(crate) async fn first_non_503_status(gateway: &Gateway, path: &str, fields: &str) -> u16 {
     loop {
         match send_get(gateway, path, fields).await.status() {

@@ -47,7 +47,7 @@ async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
     let gateway = start_gateway(&recorder.upstream);
     with_timeout(async {
         let mut client = gateway.connect_http2().await;
-        // The body of a PUT is kept for another try, that of a POST is not.
+        // The body of a PUT is buffered for a retry, but the body of a POST is not.
         for method in [Method::POST, Method::PUT] {
             for (last, status) in [("9", 200), ("9x", 413)] {
                 let (pieces, request) = streaming_request(method.clone());

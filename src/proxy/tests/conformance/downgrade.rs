@@ -65,7 +65,8 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
             for (name, value, hidden) in HTTP2_HEADER_CASES {
                 for (kind, body) in request_body_cases() {
                     let method: Method = method.parse().unwrap();
-                    // Passed on as it comes, though servers disagree about what it means.
+                    // Skips GET and HEAD with a body. Weir forwards such a body unchanged, although servers disagree about its
+                    // meaning.
                     if kind != "empty" && matches!(method, Method::GET | Method::HEAD) {
                         continue;
                     }
@@ -82,9 +83,9 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
                     let hidden = format!("!{hidden}");
                     let mut seen = vec!["host: a.test\r\n"];
                     seen.extend((hidden.len() > 1).then_some(&*hidden));
-                    // What frames a message is no trailer.
+                    // A framing header must not be forwarded as a trailer.
                     seen.push("!content-length: 3\r\n");
-                    // HTTP/1 has trailers where the head names them.
+                    // Trailers are forwarded over HTTP/1 only if the `Trailer` header declares them.
                     let has_trailer = *name == "trailer" && kind == "trailers";
                     seen.extend(has_trailer.then_some("\r\n0\r\nx-sum: 42\r\n\r\n"));
                     if let Err(failure) = check_forwarded_requests(&upstream, &seen) {

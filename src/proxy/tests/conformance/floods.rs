@@ -22,7 +22,8 @@ fn post_headers_frame(stream: u32) -> Vec<u8> {
     encode_frame(1, 4, stream, &[0x83, 0x86, 0x84, 0x01, 1, b'a'])
 }
 
-/// Sends the preface, then `frames` until the proxy closes. Returns the error of its GOAWAY.
+/// Sends the HTTP/2 preface, and then `frames` until the proxy closes the connection. Returns the error code of the proxy's
+/// GOAWAY.
 async fn flood_until_goaway(gateway: &Gateway, mut frames: impl FnMut(u32) -> Vec<u8>) -> Option<u32> {
     let client = gateway.connect().await;
     let (mut reading, mut writing) = client.stream.into_split();
@@ -60,7 +61,7 @@ async fn a_connection_that_is_flooded_with_frames_is_closed() {
         move |_| encode_frame(kind, 0, stream, payload).repeat(100)
     };
     with_timeout(async {
-        // The GOAWAY may be lost with the connection, whose client has not stopped sending.
+        // The GOAWAY may be lost, because the connection closes while the client is still sending.
         for told in [
             flood_until_goaway(&gateway, batch(4, 0, &[])).await,
             flood_until_goaway(&gateway, batch(6, 0, &[0; 8])).await,
@@ -96,12 +97,12 @@ async fn a_connection_that_is_flooded_with_frames_is_closed() {
 async fn a_client_that_never_ends_a_head_or_makes_weir_reset_its_streams_is_closed() {
     let upstream = RecordingUpstream::new().await.upstream;
     let gateway = Gateway::start(upstream.address, "");
-    // CVE-2024-27316: the first head goes on and on.
+    // CVE-2024-27316: the first header block never ends.
     let continued = |turn: u32| match turn {
         0 => encode_frame(1, 1, 1, &[0x82, 0x86, 0x84, 0x01, 1, b'a']),
         _ => encode_frame(9, 0, 1, b"\0\x03x-a\x01b").repeat(100),
     };
-    // CVE-2019-9518: a body of nothing.
+    // CVE-2019-9518: a flood of empty DATA frames.
     let empty = |turn: u32| match turn {
         0 => post_headers_frame(1),
         _ => encode_frame(0, 0, 1, &[]).repeat(100),
@@ -134,7 +135,7 @@ async fn a_frame_that_no_client_may_send_is_named_as_such() {
             (encode_frame(6, 0, 0, &[0; 7]), 6),
             (encode_frame(4, 0, 0, &[0; 5]), 6),
             (encode_frame(4, 0, 0, &[0, 4, 0x80, 0, 0, 0]), 3),
-            // A promise, and more of streams that were ended and reset.
+            // A `PUSH_PROMISE`, followed by cases with further frames on streams that were already ended or reset.
             (encode_frame(5, 0, 1, &[0, 0, 0, 2, 0x82]), 1),
             ([get_headers_frame(1), get_headers_frame(1)].concat(), 5),
             ([get_headers_frame(1), encode_frame(0, 0, 1, b"more")].concat(), 5),

@@ -18,8 +18,9 @@ enum ExpectedConnectionState {
     Closed,
 }
 
-/// The RFC section, the client's bytes, the expected statuses, the connection's final state, and substrings that the upstream
-/// must receive (or, with `!`, must not). Without substrings, nothing may reach the upstream.
+/// A test case with these fields, in order: the RFC section, the bytes that the client sends, the expected statuses, the
+/// connection's final state, and the substrings that the upstream must receive. A substring that starts with `!` must not be
+/// received. If there are no substrings, nothing may reach the upstream.
 type RequestCase = (
     &'static str,
     &'static [u8],
@@ -315,7 +316,7 @@ async fn run_case(
             upstream.extend(recorder.take_received_bytes());
         }
     }
-    // What was held up on its way would come before this.
+    // Any delayed bytes would reach the upstream before this final request.
     let last = gateway
         .send_request("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")
         .await;
@@ -340,7 +341,7 @@ pub(super) fn check_forwarded_requests(mut upstream: &[u8], expected: &[&str]) -
         let (message, rest) = upstream.split_at(length);
         let head = message.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4;
         let result = HttpRequestData::analyze_raw_request(&message[..head]);
-        // Bytes outside of ASCII are allowed in values (RFC 9110 §5.5), but not by these rules.
+        // RFC 9110 §5.5 allows non-ASCII bytes in header values, but the independent parser does not.
         if result.tier != RequestSafetyTier::Compliant && message.is_ascii() {
             return Err(format!("{:?} in {}", result.message, message.escape_ascii()));
         }
@@ -408,7 +409,7 @@ async fn requests_over_the_limits_are_told_so() {
     let long = "x".repeat(1024);
     let table = [
         (format!("GET /{long} HTTP/1.1\r\nHost: a\r\n\r\n"), 414),
-        // Each character of the query is three upstream.
+        // Percent-encoding turns each character of the query into three for the upstream.
         (
             format!("GET /?{} HTTP/1.1\r\nHost: a\r\n\r\n", "<".repeat(300)),
             200,

@@ -58,7 +58,7 @@ async fn a_response_that_two_readers_could_read_differently_is_a_502_and_its_con
             let good: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
             let answer = if turn == 0 { *response } else { good };
             peer.stream.write_all(answer).await.unwrap();
-            // The second request comes over this connection, if that is used again.
+            // If the gateway reuses this connection, the second request arrives here.
             if peer.read_head().await.is_some() {
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
                 peer.fill_read_buffer().await;

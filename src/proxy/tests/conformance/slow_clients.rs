@@ -33,7 +33,7 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
         let mut slow = gateway.connect().await;
         slow.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n")
             .await;
-        // A byte each 10 ms is a tenth of the least rate.
+        // One byte every 10 ms is a tenth of the minimum rate.
         let (mut reading, mut writing) = slow.stream.split();
         let trickle = async {
             while writing.write_all(b"x").await.is_ok() {
@@ -78,7 +78,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
         waiting
             .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nab")
             .await;
-        // Many times what a body may take, by the worker's own clock.
+        // Waits for a silent connection to time out. On the worker's clock, that takes many times the body timeout.
         assert!(gateway.connect().await.is_at_eof().await);
         waiting.send("cd").await;
         drop(first);
@@ -121,7 +121,7 @@ fn has_socket_to_client(gateway: &Gateway, client: u16) -> bool {
 #[tokio::test]
 async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_nothing_is_kept_for_it() {
     let (upstream, mut leaves) = start_endless_body_upstream().await;
-    // 1 MiB a second, which no client reaches that pauses after each KiB.
+    // The minimum rate is 1 MiB/s, which a client cannot reach if it pauses after each KiB.
     let gateway = start_gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
     with_timeout(async {
         for takes_little in [false, true] {
@@ -212,7 +212,7 @@ async fn a_tunnel_counts_as_a_connection_to_its_end() {
         assert_eq!(tunnel.read_head().await.unwrap().status(), 101);
         let mut next = gateway.connect().await;
         next.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-        // In the time of so many turns of the worker, it would have been accepted.
+        // Without the limit, the worker would accept the second connection during these 50 round trips.
         for _ in 0..50 {
             tunnel.send("hello").await;
             assert_eq!(tunnel.read_exact(5).await, b"hello");
@@ -273,7 +273,7 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
         let request = || http::Request::get("http://a/").body(()).unwrap();
         let (response, _) = sender.send_request(request(), true).unwrap();
         assert_eq!(response.await.unwrap().status(), 200);
-        // The time for a head passes, twice.
+        // Lets the header read timeout elapse twice.
         for _ in 0..2 {
             let mut halted = gateway.connect().await;
             halted.send("GET / HT").await;
@@ -285,7 +285,7 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
         let (response, _) = sender.send_request(request(), true).unwrap();
         assert_eq!(response.await.unwrap().status(), 200);
         assert!(kept.is_at_eof().await);
-        // A GOAWAY without an error ends it, not a reset.
+        // The connection ends with a GOAWAY without an error, not with a reset.
         connection.await.unwrap().unwrap();
     })
     .await;
@@ -305,7 +305,7 @@ async fn a_client_has_no_more_connections_than_it_may() {
         assert!(gateway.connect().await.is_at_eof().await);
         assert_eq!(gateway.metrics().connections_refused, 1);
         drop(first);
-        // The place is free once the proxy has seen the end.
+        // A new connection is allowed once the proxy has noticed that the first one closed.
         loop {
             let mut third = gateway.connect().await;
             let _ = third.stream.write_all(get.as_bytes()).await;
@@ -341,7 +341,7 @@ async fn a_refused_request_with_a_body_is_read_to_its_end_or_closes_its_connecti
             (denied.status(), denied.header("connection").as_deref()),
             (429, Some("close"))
         );
-        // What is on its way does not reset the connection.
+        // Body bytes that are still in flight do not cause a connection reset.
         client.send(&"x".repeat(100_000)).await;
         assert!(client.is_at_eof().await);
     })

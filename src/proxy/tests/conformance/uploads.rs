@@ -59,11 +59,12 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
         let (client, mut pings) = connect_http2(&gateway).await;
         for (expect, refused) in [("", 429), ("foo", 417), ("100-continue", 429)] {
             for _ in 0..30 {
-                // All at once.
+                // Sends the headers and the body together.
                 let (response, mut body) = start_post(&client, expect).await;
                 body.send_data(CHUNK, true).unwrap();
                 assert_eq!(read_response_status(response).await, refused);
-                // The body after the answer. With that of a ping, whatever followed the answer has come.
+                // Sends the body after the response. A PING round trip ensures that any frames that followed the response have
+                // arrived.
                 let (response, mut body) = start_post(&client, expect).await;
                 assert_eq!(read_response_status(response).await, refused);
                 for is_last in [false, true] {
@@ -118,7 +119,7 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on(
         let (silent, _halted) = start_post(&client, "").await;
         let (slow, mut body) = start_post(&client, "").await;
         let trickle = async {
-            // A byte each 10 ms is a tenth of the least rate.
+            // One byte every 10 ms is a tenth of the minimum rate.
             while body.send_data(Bytes::from_static(b"x"), false).is_ok() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
@@ -187,7 +188,7 @@ async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
         let (response, mut sent) = client.send_request(request, false).unwrap();
         let mut echoed = response.await.unwrap().into_body();
         assert_eq!(echoed.data().await.unwrap().unwrap(), "ok");
-        // Whoever has no answer yet is given up meanwhile, and would be twice.
+        // Meanwhile, two consecutive uploads without a response time out, so the timeout elapses twice.
         for _ in 0..2 {
             let silent = "POST /waits HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n";
             assert_eq!(gateway.send_request(silent).await.status(), 408);

@@ -45,13 +45,15 @@ async fn the_client_is_the_one_that_the_header_names() {
             (V2_LOCAL_HEADER, "127.0.0.1"),
             (b"PROXY UNKNOWN\r\n", "127.0.0.1"),
         ] {
-            // Whoever passes bytes on has written none of these fields, trusted or not.
+            // A TCP load balancer does not write HTTP headers, so `X-Forwarded-For` is ignored even if the balancer is
+            // trusted.
             let forged = b"GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n";
             let mut client = gateway.connect().await;
             client.stream.write_all(&[header, forged].concat()).await.unwrap();
             assert_eq!(forwarded_for(&client.read_message().await), expected);
         }
-        // Certificates and whatever else a balancer tells, as much as fits, some of it with the request.
+        // PROXY headers with extra data, such as certificates, up to the maximum length. Part of the header arrives together
+        // with the request.
         for length in [12 + 3, 600, u16::MAX] {
             let mut header = V2_HEADER.to_vec();
             header[14..16].copy_from_slice(&length.to_be_bytes());
@@ -72,7 +74,8 @@ async fn the_client_is_the_one_that_the_header_names() {
                 .unwrap();
             assert_eq!(forwarded_for(&client.read_message().await), expected);
         }
-        // Cut anywhere, and the same client as above: its second request, and its third.
+        // Sends the PROXY header one byte at a time. The client address was used above, so these are its second and third
+        // requests.
         let mut client = gateway.connect().await;
         for byte in V1_HEADER.as_bytes() {
             client.stream.write_all(&[*byte]).await.unwrap();
@@ -83,7 +86,7 @@ async fn the_client_is_the_one_that_the_header_names() {
         assert_eq!(client.read_message().await.status(), 200);
         client.send(GET).await;
         assert_eq!(client.read_message().await.status(), 429);
-        // What it says of itself is not believed: it is no trusted proxy.
+        // The client is not a trusted proxy, so its `X-Forwarded-For` header is ignored.
         let mut liar = gateway.connect().await;
         liar.send(&format!(
             "{V1_HEADER}GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n"
@@ -160,7 +163,7 @@ async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
     let (gateway, upstream) = start_gateway_and_upstream("192.0.2.0/24", "").await;
     with_timeout(async {
         let mut client = gateway.connect().await;
-        // It is closed without being read.
+        // The gateway closes the connection without reading from it, so the write may fail.
         let _ = client
             .stream
             .write_all(format!("{V1_HEADER}{GET}").as_bytes())

@@ -135,7 +135,7 @@ impl TestTlsClient {
         self
     }
 
-    /// Connections of one connector resume each other's sessions.
+    /// Returns a TLS connector. Connections that share the connector can resume each other's sessions.
     pub(crate) fn connector(&self) -> TlsConnector {
         let mut provider = rustls::crypto::ring::default_provider();
         if let Some(schemes) = self.signature_schemes {
@@ -239,11 +239,12 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
             ("named.test", &named),
             ("a.named.test", &named),
         ] {
-            // The name on the certificate is not that of the host where `hosts` says otherwise: look, then judge.
+            // With `hosts`, the certificate's name may differ from the host name, so the certificate is fetched without
+            // verification and then compared.
             let seen = fetch_served_cert(&gateway, host).await;
             assert_eq!(&seen, expected, "{host}");
         }
-        // A wildcard is one label; unknown names and none get the first.
+        // A wildcard matches exactly one label. An unknown or missing server name gets the first certificate.
         for host in [
             "a.y.wild.test",
             "wild.test",
@@ -367,7 +368,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     running.read_message().await;
     assert_eq!(gateway.metrics().certificates.len(), 1);
 
-    // A certificate without its key changes nothing.
+    // A new certificate is not activated while the key file still holds the old key.
     let new = authority.issue(&["a.test"]);
     replace_file_atomically(&authority.file_path("a.pem"), &new.cert_pem);
     let reloads = |outcome: ReloadOutcome| gateway.metrics().certificate_reloads[outcome as usize];
@@ -446,7 +447,7 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
         gateway.proxy.reload(with(&certificate("a"))).await.unwrap();
         assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), a);
 
-        // What connections began with, they keep.
+        // Existing connections keep the TLS settings that they started with.
         plain.send(GET).await;
         assert_eq!(plain.read_message().await.status(), 200);
         for mut connect_tls in [first, second] {
@@ -511,7 +512,7 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
         for (turn, begun) in ["", "\x16\x03\x01\x02\x00\x01\x00"].into_iter().enumerate() {
             let mut stalled = gateway.connect().await;
             stalled.send(begun).await;
-            // Each worker accepts for itself: the other client must not come first.
+            // Workers accept independently, so waits until the stalled connection is accepted before the next client connects.
             eventually("the connection is accepted", async || {
                 gateway.metrics().accepted == 2 * turn as u64 + 1
             })

@@ -58,7 +58,7 @@ async fn a_client_that_speaks_what_was_not_agreed_on_is_closed_unanswered() {
             client.send(spoken).await;
             assert!(client.is_at_eof().await, "{agreed}: {:?}", client.read_buffer);
         }
-        // Nothing in common: told so at the handshake (RFC 7301 §3.2).
+        // Without a common ALPN protocol, the handshake fails (RFC 7301 §3.2).
         assert!(
             authority
                 .trusting_client()

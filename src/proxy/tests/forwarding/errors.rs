@@ -97,7 +97,7 @@ async fn a_request_with_two_lengths_cannot_smuggle_another() {
                 smuggled.len()
             ))
             .await;
-        // RFC 9112 §6.1 allows to go by the chunks alone, if the connection is closed afterwards.
+        // RFC 9112 §6.1 allows a server to use only the chunked framing, if it closes the connection afterwards.
         client.read_message().await;
         assert!(
             client.is_at_eof().await,
@@ -156,7 +156,7 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
 
 #[tokio::test]
 async fn each_failure_of_an_upstream_has_its_status() {
-    // A port that was free a moment ago refuses.
+    // Connections to a port that was just released are refused.
     let refusing = closed_port_address().await;
     let hangup = MockUpstream::spawn(|mut peer, _| async move { drop(peer.read_head().await) }).await;
     let garbage = MockUpstream::spawn(|mut peer, _| async move {

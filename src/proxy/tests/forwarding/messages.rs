@@ -66,7 +66,7 @@ async fn requests_one_after_the_other_share_both_connections() {
             let response = client.read_message().await;
             assert!(response.body_text().starts_with(&format!("GET /{turn} ")));
         }
-        // Two in one packet are answered in order.
+        // Two requests in one packet are answered in order.
         client
             .send("GET /x HTTP/1.1\r\nHost: a\r\n\r\nGET /y HTTP/1.1\r\nHost: a\r\n\r\n")
             .await;
@@ -193,8 +193,8 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         client.read_head().await.unwrap();
-        // The upstream is blocked once two looks in a row find no progress; a slow machine can only make
-        // them find it early, and then less has been buffered.
+        // The upstream counts as blocked once two consecutive checks find no progress. A slow machine can only end the loop
+        // early, when less data has been buffered.
         let mut before = usize::MAX;
         while sent.load(SeqCst) != before {
             before = sent.load(SeqCst);
@@ -293,7 +293,7 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    // As browsers, kubectl and docker have it.
+    // The upgrade requests that browsers, kubectl and Docker send.
     let tunnels = [
         ("GET", "websocket", ""),
         ("POST", "SPDY/3.1", ""),
@@ -320,7 +320,7 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
             assert_eq!(answer.header("sec-websocket-accept").as_deref(), Some("yes"));
             client.send("over and out").await;
             assert_eq!(client.read_exact(12).await, b"OVER AND OUT");
-            // The answer to a request that came before it in the same packet says nothing of the tunnel.
+            // The response to an earlier pipelined request does not affect the tunnel.
             let mut client = gateway.connect().await;
             let before = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
             client.send(&format!("{before}{}", ask(tunnel))).await;
@@ -436,7 +436,7 @@ async fn http_1_0_is_spoken_on_both_sides() {
                 (200, Some("yes"))
             );
             assert_eq!(head.header("via").as_deref(), Some("1.0 weir"));
-            // Chunks are for who knows them (RFC 9112 §6.1).
+            // Only HTTP/1.1 clients receive chunked encoding (RFC 9112 §6.1).
             assert_eq!(head.header("transfer-encoding").is_some(), version == "1.1");
             let body = if version == "1.1" {
                 client.read_chunk().await.unwrap()
@@ -511,7 +511,7 @@ async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
                 .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
                 .await;
             assert_eq!(client.read_message().await.status(), 200);
-            // Directly, because tokio may not have seen the end yet.
+            // Reads the socket directly, because tokio may not have noticed the close yet.
             let rest = socket2::SockRef::from(&client.stream).recv(&mut [std::mem::MaybeUninit::uninit()]);
             assert_eq!(rest.unwrap(), 0);
         }

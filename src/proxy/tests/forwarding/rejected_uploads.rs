@@ -5,7 +5,7 @@ use http::Request;
 
 use crate::tests::*;
 
-/// More than the kernel buffers for a receiver that does not read.
+/// The size of an upload, which exceeds what the kernel buffers for a receiver that does not read.
 const UPLOAD_BYTES: usize = 16 << 20;
 
 /// Sends `head` and a body of `UPLOAD_BYTES`, chunked if no length is declared, and then reads the response.
@@ -27,7 +27,7 @@ async fn upload_and_read_response(gateway: &Gateway, head: &str) -> HttpMessage 
 #[tokio::test]
 async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
     let upstream = MockUpstream::spawn(|mut peer, _| async move {
-        // What comes for `/small` is too large before it is answered.
+        // The upstream does not answer `/small`, because the gateway rejects that upload as too large.
         if peer
             .read_head()
             .await
@@ -129,7 +129,7 @@ async fn a_client_that_truncates_a_rejected_upload_gets_the_whole_response() {
         peer.read_head().await;
         peer.send("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\n")
             .await;
-        // So that the head is read alone. Without it, the test has less to find.
+        // The pause makes the gateway read the response head separately from the body, so that the test can detect more bugs.
         tokio::time::sleep(Duration::from_millis(50)).await;
         peer.send("no").await;
         while peer.fill_read_buffer().await {}
@@ -145,7 +145,7 @@ async fn a_client_that_truncates_a_rejected_upload_gets_the_whole_response() {
         let (response, mut body) = client.send_request(request.body(()).unwrap(), false).unwrap();
         let response = response.await.unwrap();
         assert_eq!(response.status(), 401);
-        // As curl does.
+        // Ends the upload early after the rejection, as curl does.
         let _ = body.send_data(Bytes::new(), true);
         let mut answer = response.into_body();
         assert_eq!(answer.data().await.unwrap().unwrap(), "no");

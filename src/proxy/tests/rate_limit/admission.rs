@@ -103,7 +103,7 @@ async fn each_rule_counts_by_what_it_names() {
         statuses
     };
     with_timeout(async {
-        // A missing header counts by address; the header's own values each for themselves.
+        // Requests without the header are counted by address. Each header value has a separate counter.
         let gateway = Gateway::start(upstream.address, &two_per_year_rule_yaml("header:x-key"));
         let (a, b) = (ask("X-Key: a\r\n", "/"), ask("X-Key: b\r\n", "/"));
         let none = ask("", "/");
@@ -115,7 +115,7 @@ async fn each_rule_counts_by_what_it_names() {
         let requests = ["/p", "/%70", "/p?x=1", "/q"].map(|path| ask("", path));
         assert_eq!(statuses(&gateway, &requests).await, [200, 200, 429, 200]);
 
-        // Only a trusted peer speaks for others.
+        // Only a trusted proxy may supply the client's address.
         let requests = ["203.0.113.1", "203.0.113.1", "203.0.113.1", "203.0.113.2"]
             .map(|client| ask(&format!("X-Forwarded-For: {client}\r\n"), "/"));
         let gateway = Gateway::start(upstream.address, &two_per_year_rule_yaml("ip"));
@@ -140,7 +140,7 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
          \x20 - {{name: two, targets: ['http://{address}']}}\nroutes:\n  - {{name: a, path_prefix: /a, upstream: one}}\n\
          \x20 - {{name: b, path_prefix: /b, upstream: one}}\n  - {{name: c, path_prefix: /c, upstream: two}}\n"
     );
-    // After a first request, `GET /a` of the client 1.
+    // Each of these requests is compared with a first request, `GET /a` from client 1.
     let others = [
         ("GET", "/a", 2),
         ("POST", "/a", 1),
@@ -287,19 +287,19 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
     let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         for (path, requests, expected) in [
-            // For everything: one count for all services. The path is the same however it is written.
+            // A global limit has one counter for all services. Different encodings of a path count as the same path.
             (
                 "/x",
                 [("a", 1), ("b", 2), ("a", 3), ("b", 1)],
                 [200, 200, 429, 429],
             ),
-            // For a service: one for its routes.
+            // A service's limit has one counter for all routes of the service.
             (
                 "/%78?y",
                 [("c", 1), ("d", 2), ("c", 3), ("d", 1)],
                 [200, 200, 429, 429],
             ),
-            // For a route: its own.
+            // A route's limit has a separate counter.
             (
                 "/x",
                 [("own", 1), ("own", 2), ("own", 3), ("own", 1)],

@@ -46,8 +46,8 @@ impl BoundedNode {
         }
     }
 
-    /// Sends another request through the worker. After its response, the requests that woke replication have been evaluated
-    /// again and are waiting.
+    /// Waits until the requests that lack tokens are queued, by sending a malformed request through the same worker. By the
+    /// time of its response, the worker has evaluated the earlier requests again and queued them.
     async fn wait_until_requests_queued(&self) {
         let malformed = self.gateway.send_request("GET / HTTP/1.1\r\n\r\n").await;
         assert_eq!(malformed.status(), 400);
@@ -69,8 +69,8 @@ impl BoundedNode {
     }
 }
 
-/// A future that panics if polled. Responses must not wait for the flush of a bounded row, because peers do not depend on its
-/// hits.
+/// A future that panics if polled. It checks that responses in bounded mode do not wait for counts to be gossiped, because
+/// peers do not depend on those counts.
 struct PanicOnPoll;
 
 impl Future for PanicOnPoll {
@@ -92,14 +92,14 @@ async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
             client.send(GET).await;
             clients.push(client);
             let short = node.next_token_shortfall().await;
-            // Who is wanted for is in the room already.
+            // The request is already in the wait queue when its token shortfall is reported.
             let largest = node.gateway.shared.limiter().waiting().largest(short.row);
             assert_eq!((short.hits, largest), (1, 1));
             row = Some(short.row);
         }
         let row = row.unwrap();
         node.wait_until_requests_queued().await;
-        // Rights for two: those who came first have them.
+        // Grants two tokens, which go to the two earliest requests.
         node.grant_tokens(row, 2, 2);
         for client in &mut clients[..2] {
             assert_eq!(client.read_message().await.status(), 200);
@@ -107,7 +107,7 @@ async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
         node.grant_tokens(row, 3, 1);
         let last = clients[2].read_message().await;
         assert_eq!(last.header("ratelimit-remaining").as_deref(), Some("2"));
-        // The next finds some at once.
+        // The next request finds a token without waiting.
         node.grant_tokens(row, 4, 1);
         assert_eq!(node.gateway.send_request(GET).await.status(), 200);
         let metrics = node.gateway.metrics();
@@ -135,7 +135,7 @@ async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
         assert_eq!(client.read_message().await.status(), 429);
         assert_eq!(node.ended_wait_count(WaitOutcome::Exhausted), 1);
 
-        // Peers spent the rest: nobody waits for what is not there.
+        // Peers have used the rest of the limit, so requests do not wait for tokens.
         node.gateway.shared.limiter().counters().replace_peers(row, 5);
         assert_eq!(node.gateway.send_request(GET).await.status(), 429);
         let metrics = node.gateway.metrics();
@@ -183,7 +183,7 @@ async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
             tokio::task::yield_now().await;
         }
         node.grant_tokens(month, 1, 1);
-        // The right of one window is no use without one of the other, for which it waits in turn.
+        // The request needs a token in both windows, so it now waits for a token of the yearly window.
         let year = node.next_token_shortfall().await.row;
         assert_ne!(year, month);
         let shared = Arc::clone(&node.gateway.shared);

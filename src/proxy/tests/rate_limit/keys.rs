@@ -50,19 +50,19 @@ async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() 
         assert_statuses(
             &gateway,
             &[
-                // Three for each session on each path.
+                // Each session may send three requests to each path.
                 ("/a", one, 200),
                 ("/%61", one, 200),
                 ("/a", one, 200),
                 ("/a", one, 429),
                 ("/b", one, 200),
                 ("/a", two, 200),
-                // Who has none counts by address.
+                // Requests without a session cookie are counted by address.
                 ("/a", "Cookie: xsession=one", 200),
                 ("/a", "", 200),
                 ("/a", "", 200),
                 ("/a", "", 429),
-                // Two for each tenant, however it is written; who names none is left alone.
+                // Each tenant may send two requests, however its name is encoded. Requests without a tenant are not limited.
                 ("/reports?tenant=a%62", "", 200),
                 ("/reports?x&t%65nant=ab&tenant=ab", "", 200),
                 ("/reports?tenant=ab", "", 429),
@@ -92,14 +92,14 @@ async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
         gateway.send_request(&request).await.status()
     };
     with_timeout(async {
-        // Five for each route, eight for the upstream of two.
+        // Each route allows five requests, and the upstream that both routes share allows eight.
         for (path, passing) in [("/search", 5), ("/orders", 3)] {
             for number in 0..=passing {
                 let expected = if number < passing { 200 } else { 429 };
                 assert_eq!(ask("GET", path).await, expected, "{number} of {path}");
             }
         }
-        // Another upstream; two of each method.
+        // This route has a different upstream, and allows two requests per method.
         for method in ["GET", "DELETE"] {
             assert_eq!(ask(method, "/reports").await, 200);
             assert_eq!(ask(method, "/reports").await, 200);
@@ -157,7 +157,7 @@ async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_ar
             &[
                 ("/", "", 200),
                 ("/", "", 429),
-                // All of his ways are one consumer.
+                // Bob counts as one consumer, whichever header carries his key.
                 ("/", "X-Api-Key: bob-free-key", 200),
                 ("/", "Authorization: bearer bob-free-key", 200),
                 ("/", "X-Api-Key: bob-free-key", 200),
@@ -205,7 +205,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
                 &[(path, fields, 200), (path, same, 200), (path, fields, 429)],
             )
             .await;
-            // It might be anybody: what stays the same is the address.
+            // A request with an ambiguous identity is counted by its client address.
             for (number, status) in [200, 200, 429, 429].into_iter().enumerate() {
                 let [path, fields] =
                     [ambiguous.0, ambiguous.1].map(|text| text.replace('N', &number.to_string()));
@@ -257,15 +257,15 @@ async fn lists_hold_together_and_a_shadow_refuses_nobody() {
         assert_statuses(
             &gateway,
             &[
-                // Who is spared by one list and refused by another is refused.
+                // A client on both an allow list and a deny list is rejected.
                 ("/", "X-Forwarded-For: 10.1.1.1", 200),
                 ("/", "X-Forwarded-For: 10.9.9.9", 403),
                 ("/", "X-Forwarded-For: 192.0.2.1", 200),
                 ("/", "X-Forwarded-For: 192.0.2.9", 403),
-                // Neither a list nor the want of what it counts by makes a shadow refuse.
+                // A shadow rule never rejects a request, even for a deny list or a missing identity.
                 ("/", "X-Forwarded-For: 203.0.113.9", 200),
                 ("/", "X-Forwarded-For: 203.0.113.8", 200),
-                // An override is for some of those whom its rule is for.
+                // An override applies only to clients that its rule also matches.
                 ("/", "X-Forwarded-For: 198.51.100.1|X-Plan: gold", 200),
                 ("/", "X-Forwarded-For: 198.51.100.1|X-Plan: gold", 429),
                 ("/", "X-Forwarded-For: 198.18.0.1|X-Plan: gold", 200),

@@ -94,7 +94,8 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
         for index in 0..5 {
             let [restriction, key, tier] =
                 [&restrictions[..], &keys, &tiers].map(|all| *all.choose(rng).unwrap());
-            // A caller can use a route by adding its header, and learns only its own usage unless it chooses the key.
+            // Any caller can reach a route by adding the header that the route requires. The caller sees only its own usage,
+            // unless the rule counts by a header that the caller chooses.
             completions.push(if key.starts_with("header:") {
                 ""
             } else {

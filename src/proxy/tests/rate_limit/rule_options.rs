@@ -68,7 +68,7 @@ async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
             }
             admitted += 1;
         };
-        // Should the minute have turned, a hit has fallen out every 600 ms since.
+        // If a new minute has begun, one hit has left the sliding window every 600 ms since then.
         let fallen_out = begun.elapsed().as_millis() / 600 + 1;
         assert!((100..=100 + fallen_out).contains(&admitted), "{admitted}");
         let wait: u64 = denied.header("retry-after").unwrap().parse().unwrap();
@@ -152,7 +152,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
         }
         assert_eq!(login("X-Answer: 401\r\n").await, left(401, "4"));
 
-        // Four may yet fail, so four may be tried at once. The fifth waits for them.
+        // Four more failures are allowed, so four logins may be in flight at once. The fifth waits for their results.
         let mut clients = Vec::new();
         for in_flight in 1..=5 {
             let mut client = gateway.connect().await;
@@ -167,7 +167,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
             }
         }
 
-        // A client that disconnects may have failed, so it counts. The others succeed.
+        // A login whose client disconnects may have failed, so it counts as a failure. The other logins succeed.
         drop(clients.remove(0));
         while gateway.metrics().in_flight > 4 {
             tokio::task::yield_now().await;
@@ -193,7 +193,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
             (&*denials[0].rule, denials[0].reason),
             ("failed-logins", Some(DenialReason::Limit))
         );
-        // Other routes know nothing of it.
+        // The rule does not affect other routes.
         assert_eq!(
             fetch_status_and_header(&gateway, "GET", "/", "", "ratelimit-limit").await,
             (200, None)

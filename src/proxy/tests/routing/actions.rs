@@ -259,7 +259,7 @@ async fn a_route_without_an_upstream_is_limited_like_any_other() {
             let response = gateway.send_get("h", "/", "").await;
             assert_eq!(response.status(), status);
             assert_eq!(response.header("ratelimit-remaining").as_deref(), Some(limited));
-            // Errors of Weir's own stay as they are on every route.
+            // A route's header changes do not apply to errors that Weir generates.
             assert_eq!(response.header("x-a").is_some(), status == 503);
             assert_eq!(response.header("via").as_deref(), Some("1.1 weir"));
             assert!(response.header("x-request-id").is_some());
@@ -375,8 +375,8 @@ async fn no_field_that_weir_sends_of_its_own_accord_can_be_configured() {
             own += 1;
         }
     }
-    // Host, Via, TE, Connection, three X-Forwarded, the request id; and back: the framing, Via, two latencies,
-    // node, window, request id, and seven of the limit.
+    // Weir sets these request headers: Host, Via, TE, Connection, three X-Forwarded headers and the request ID. It sets these
+    // response headers: the framing, Via, two latencies, node, window, request ID, and seven rate limit headers.
     assert!(own >= 20, "{own} in {}{}", response.body_text(), response.head);
 }
 

@@ -77,7 +77,7 @@ async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
             "/files/a%2Fsecret",
             "/files/a%2Ffree",
             "/pages/admin%2Fx",
-            // It leads nowhere then.
+            // With the slash decoded, this path matches no route.
             "/x%2Fy",
         ] {
             let refused = Err((400, AMBIGUOUS_PATH_ERROR.to_owned()));

@@ -171,7 +171,7 @@ async fn a_route_can_spell_out_a_parameter() {
 
 #[tokio::test]
 async fn encoded_punctuation_skips_no_restriction() {
-    // Every character that a path can have in both spellings.
+    // Every character that a path may contain both literally and percent-encoded.
     for character in "!$&'()*+,:=@;".chars() {
         let encoded = format!("%{:02x}", u32::from(character));
         let config = format!(
@@ -226,7 +226,8 @@ fn path_after_server_decoding(target: &str, steps: &[&str]) -> String {
 
 static PATH_PARAMETER_REGEX: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(";[^/]*").unwrap());
 
-/// A plain server, one that decodes slashes, a servlet container, and those behind a decoding proxy.
+/// The decoding steps of several kinds of server: a plain server, one that decodes slashes, a servlet container, and servers
+/// behind a decoding proxy.
 const SERVER_DECODING_STEPS: [&[&str]; 7] = [
     &[],
     &["%2F"],

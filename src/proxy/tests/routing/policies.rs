@@ -34,7 +34,7 @@ async fn a_page_of_a_named_site_may_call_and_read_even_what_the_limit_says() {
                 "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: x-a, x-b\r\n";
             format_request("OPTIONS /api/x", &format!("{}{fields}", from(origin)), "")
         };
-        // More than the limit admits: they are not counted.
+        // Sends more preflight requests than the limit allows, to show that they are not counted.
         for _ in 0..5 {
             let answer = gateway.send_request(&preflight("https://shop.example.com")).await;
             assert_eq!((answer.status(), answer.body_text()), (200, ""));

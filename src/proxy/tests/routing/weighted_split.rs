@@ -177,7 +177,7 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
             ("/short", "upstream response timeout"),
             ("/whole", "total request timeout exceeded"),
         ] {
-            // The upstream's own time is over by the last of them.
+            // By the last of these requests, the upstream's default timeout has elapsed for `/patient`.
             for _ in 0..4 {
                 let response = ask(path).await;
                 assert_eq!(
@@ -226,7 +226,7 @@ async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
     };
     with_timeout(async {
         let patient = [begin("/long").await, begin("/never").await];
-        // The upstream's own timeout has passed when this one ends.
+        // By the time `/short` times out, the upstream's default timeout has elapsed for the other two requests.
         assert!(begin("/short").await.is_at_eof().await);
         released.add_permits(3);
         for mut client in patient {

@@ -64,7 +64,7 @@ async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at
             TcpStream::connect(second).await.is_err()
         })
         .await;
-        // One permit at a time is kept.
+        // Wakes all waiters at once, because a `Notify` stores at most one permit.
         go.notify_waiters();
         let (last, over_http2) = tokio::join!(busy.read_message(), over_http2);
         assert_eq!(

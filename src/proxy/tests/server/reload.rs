@@ -129,7 +129,7 @@ async fn a_reload_opens_the_access_log_anew_so_that_it_can_be_rotated() {
     let off = yaml.replace("format: text", "format: off");
     gateway.reload_without_defaults(&off).await.unwrap();
     with_timeout(gateway.send_request("GET /unseen HTTP/1.1\r\nHost: a\r\n\r\n")).await;
-    // Whatever is still to be written is written by then.
+    // Stopping the proxy flushes all pending log lines.
     gateway.proxy.stop(Duration::ZERO).await;
     assert!(has(&path, "/after").await, "it was switched off");
 }
@@ -306,7 +306,7 @@ async fn an_upstream_that_stays_keeps_its_connections() {
 #[tokio::test]
 async fn after_a_year_of_deployments_exactly_the_current_names_have_series_and_none_was_reset() {
     let upstream = start_fixed_text_upstream("a").await;
-    // The lasting upstream changes every day, and refuses connections.
+    // The upstream named `lasting` gets new settings on every simulated day, and refuses connections.
     let refusing = tokio::net::TcpSocket::new_v4().unwrap();
     refusing.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let config = |day: u64| {

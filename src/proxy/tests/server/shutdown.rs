@@ -27,7 +27,7 @@ pub(crate) async fn gated_upstream() -> (MockUpstream, Arc<Notify>, Arc<Notify>)
     (upstream, asked, go)
 }
 
-/// With `SO_REUSEPORT` the kernel distributes connections, and no thread wakes for another's.
+/// With `SO_REUSEPORT`, the kernel distributes connections, so no worker wakes up for another worker's connection.
 #[tokio::test]
 async fn each_worker_has_a_listener_of_its_own() {
     const LISTEN: &str = "0A";
@@ -67,7 +67,7 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
         asked.notified().await;
 
         let stopping = tokio::spawn(gateway.proxy.stop(TEST_TIMEOUT));
-        // Idle connections end at once, and nobody listens any more.
+        // Idle connections close immediately, and the listener is closed.
         assert!(idle.is_at_eof().await && silent.is_at_eof().await);
         assert!(TcpStream::connect(address).await.is_err());
         assert!(!stopping.is_finished());
@@ -103,12 +103,12 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
         asked.notified().await;
 
         gateway.proxy.wind_down();
-        // What is in flight goes on, and the connection ends after it.
+        // The request in flight completes, and then its connection closes.
         go.notify_one();
         assert_eq!(in_flight.await.unwrap().status(), 200);
         connection.await.unwrap().unwrap();
         http2.ready().await.unwrap_err();
-        // An idle connection over HTTP/1 is told with its next response, and so is a new one.
+        // Both an idle HTTP/1 connection and a new one get `Connection: close` with their next response.
         for mut client in [old, gateway.connect().await] {
             client.send(GET).await;
             asked.notified().await;
@@ -165,7 +165,7 @@ async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_li
         .await;
         assert!(!stopping.is_finished());
         go.notify_one();
-        // Only now it reads.
+        // The client starts reading only now.
         let (answer, ended) = tokio::join!(answer, busy_connection);
         assert_eq!(answer.unwrap().status(), 200);
         ended.unwrap();

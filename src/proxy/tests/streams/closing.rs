@@ -19,7 +19,7 @@ async fn download_upstream() -> MockUpstream {
     .await
 }
 
-/// The small receive buffer keeps most of a response in the gateway's send buffer.
+/// Connects with a small receive buffer, which keeps most of a response in the gateway's send buffer.
 async fn connect_with_small_buffer(gateway: &Gateway) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(16 << 10).unwrap();
@@ -51,7 +51,8 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
             while let Some(next) = client.read_frame().await {
                 if next.kind == DATA {
                     bytes += next.payload.len();
-                    // A slow link: the download outlasts the last write and the wait for the answer to the GOAWAY.
+                    // Simulates a slow link. The download continues after the gateway's last write, and after the gateway
+                    // stops waiting for a reply to its GOAWAY.
                     tokio::time::sleep(Duration::from_micros(2 * next.payload.len() as u64)).await;
                     let _ = client
                         .stream

@@ -41,7 +41,7 @@ struct Case {
     request_body_bytes: usize,
 }
 
-/// Request bodies consist of this byte, which no framing contains.
+/// The byte that fills request bodies. It never occurs in HTTP framing.
 const FILL_BYTE: u8 = b'~';
 
 async fn serve_http1(mut peer: RawConnection, case: Case, received: UnboundedSender<usize>) {
@@ -65,7 +65,7 @@ async fn serve_http1(mut peer: RawConnection, case: Case, received: UnboundedSen
         }
         match case.body_handling {
             ServerBodyHandling::Reads => {}
-            // Gracefully, so that no reset overtakes the response.
+            // Closes gracefully, so that no reset overtakes the response.
             ServerBodyHandling::Disconnects => {
                 let _ = peer.stream.shutdown().await;
                 while !peer.read_buffer.contains(&FILL_BYTE) && peer.fill_read_buffer().await {}
@@ -274,7 +274,7 @@ async fn an_early_response_cuts_no_upload_and_closes_no_connection_unannounced()
 
 #[tokio::test]
 async fn a_server_that_ignores_a_rejected_body_does_not_block_the_client() {
-    // More than the socket buffers on the way hold.
+    // The body is larger than all socket buffers between the client and the server.
     let case = |server| Case {
         client_framing: ClientFraming::ContentLength,
         server_behavior: server,
@@ -304,7 +304,7 @@ async fn an_upload_after_its_response_is_not_an_idle_connection() {
         let (gateway, mut sizes) =
             start_gateway_and_server(case, "  header_read_timeout: 1s\n  keep_alive_timeout: 1s\n").await;
         let client = EarlyAnsweredClient::new(&gateway, case).await;
-        // Each of these takes one timeout.
+        // Each iteration waits for a silent connection to time out.
         for _ in 0..3 {
             assert!(gateway.connect().await.is_at_eof().await);
         }
@@ -344,7 +344,8 @@ async fn an_abandoned_body_is_discarded_only_for_the_discard_timeout() {
 async fn a_response_that_is_complete_by_its_length_is_not_canceled_before_its_stream_ends() {
     let upstream = MockUpstream::spawn(|mut peer, _| async move {
         peer.accept_http2().await;
-        // `content-length: 2`, and no END_STREAM until the next request, which any reset would precede.
+        // The response has `content-length: 2`. Its `END_STREAM` is delayed until the next request arrives, so any reset from
+        // the gateway would be seen first.
         let head = [HPACK_STATUS_200, &[0x0f, 0x0d, 1, b'2']].concat();
         for stream in [1, 3, 5] {
             peer.expect_frame(HEADERS, stream).await;

@@ -1,4 +1,5 @@
-//! Legitimate HTTP/2 traffic trips no flood guard, and no stream ends another. `conformance::floods` has the abuse.
+//! Tests that legitimate HTTP/2 traffic triggers no flood protection, and that no stream terminates another.
+//! `conformance::floods` tests abusive traffic.
 
 use super::*;
 
@@ -38,7 +39,7 @@ async fn start_streaming_upstream() -> MockUpstream {
     .await
 }
 
-/// A raw client whose stream 1 is an echo.
+/// Connects a raw HTTP/2 client, and opens stream 1 to the echo endpoint.
 async fn connect_with_echo_stream(gateway: &Gateway) -> RawConnection {
     let mut client = connect_raw_http2_client(gateway, 65_535).await;
     client.write(&request_headers_frame("POST", 1, "/echo")).await;
@@ -153,7 +154,7 @@ async fn late_frames_of_canceled_streams_leave_the_upstream_connection_open() {
                     ))
                     .await;
                 } else if next.kind == RST_STREAM && next.payload == CANCEL_ERROR_CODE {
-                    // As if they had crossed the reset.
+                    // Sends DATA frames as if they had been in flight when the stream was reset.
                     peer.write(&numbered_data_frames(next.stream_id, 30)).await;
                     resets.fetch_add(1, SeqCst);
                 }

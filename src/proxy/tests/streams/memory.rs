@@ -24,7 +24,8 @@ async fn simulate_memory_usage(gateway: &Gateway, percent: u64, expected: Pressu
     eventually("the pressure changes", async || memory.pressure() == expected).await;
 }
 
-/// Reads only the body of `/read`, and then reports its size. Other uploads stall in the connection's large window.
+/// Starts an upstream that reads the request body only for `/read`, and then reports its size. Other uploads stall in the
+/// connection's large flow control window.
 async fn start_upload_stalling_upstream() -> MockUpstream {
     MockUpstream::spawn(|peer, _| async move {
         let mut builder = h2::server::Builder::new();
@@ -55,7 +56,8 @@ async fn stall_uploads(client: &mut RawConnection, streams: u32) -> usize {
             .write(&request_headers_frame("POST", stream, "/stall"))
             .await;
         for _ in 0..16 {
-            // A window update follows the turn that buffered the data, and so at the latest the third PING.
+            // The gateway sends a window update after it has buffered the data, so the update arrives within three PING round
+            // trips.
             for _ in 0..3 {
                 if window < FRAME_BYTES {
                     window += client.ping_and_count_credit().await;
@@ -131,7 +133,8 @@ async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_shor
     let memory = gateway.shared.metrics().memory();
     with_timeout(async {
         let mut clients = Vec::new();
-        // The first client fills the quarter and its headroom. The windows of the others do not grow.
+        // The first client fills the upload allowance (a quarter of the budget) and its headroom. The flow control windows of
+        // later clients do not grow.
         for (percent, pressure, expected) in [
             (1, Pressure::Normal, 4 << 20..7 << 20),
             (1, Pressure::Normal, 1_000_000..2 << 20),

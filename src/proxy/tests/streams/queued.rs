@@ -99,7 +99,7 @@ async fn queued_http1_bodies_stay_within_their_allowance_and_all_complete() {
         has_arrived() && !memory.may_buffer_waiting_body()
     })
     .await;
-    // The allowance, the buffer that exceeds it, and small buffers for the others.
+    // The bound covers the memory allowance, the one buffer that exceeds it, and small buffers for the other requests.
     assert!(
         memory.waiting_body_bytes() < 5 << 20,
         "{}",

@@ -29,7 +29,8 @@ async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
         "GET /breaks HTTP/1.1\r\nHost: a\r\n\r\n",
     );
-    // What comes before the response and after its beginning, servers left out, and failures of either kind.
+    // Columns: the request, the bytes sent after the response begins, the expected ejections, and the expected numbers of
+    // broken and timed-out bodies.
     let table = [
         (open, "no size\r\n", 0, (0, 0)),
         (open, "", 0, (0, 1)),

@@ -140,7 +140,7 @@ fn endpoint_addresses(gateway: &Gateway) -> Vec<String> {
 async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_server_fails() {
     let first = NamedUpstream::start("first").await;
     let port = first.upstream.address.port();
-    // The same port, since one target has one.
+    // Both servers use the same port, because a target has only one port.
     let second = NamedUpstream::start_at(&format!("127.0.0.2:{port}"), "second").await;
     let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])])));
     let gateway = dns_gateway(&records, 0, port).await;
@@ -179,12 +179,12 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
             parse_ips(&["::1"]),
             &["127.0.0.1", "::1"][..],
         ),
-        // What is new shows that the name was looked up again.
+        // The new IPv6 address shows that the name was looked up again.
         (None, parse_ips(&["::2"]), &["127.0.0.1", "::2"]),
         (parse_ips(&[]), parse_ips(&["::3"]), &["::3"]),
         (parse_ips(&["127.0.0.2"]), None, &["127.0.0.2", "::3"]),
         (parse_ips(&["127.0.0.3"]), parse_ips(&[]), &["127.0.0.3"]),
-        // A family of which nothing was known takes nothing away by failing.
+        // A failed lookup changes nothing if its address family had no known addresses.
         (parse_ips(&["127.0.0.4"]), None, &["127.0.0.4"]),
     ];
     for (v4, v6, expected) in steps {
@@ -194,13 +194,13 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
     }
 }
 
-/// Otherwise `dns.ttl_max` would have no effect, and a name that did not exist at first would stay missing for the whole
-/// negative TTL.
+/// A cached answer must not be reused for the next lookup. If it were, `dns.ttl_max` would have no effect, and a name that did
+/// not exist at first would stay unresolved for the whole negative TTL.
 #[tokio::test]
 async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
     let records = Arc::new(Mutex::new(Some([parse_ips(&[]), parse_ips(&[])])));
     let gateway = dns_gateway(&records, u8::MAX, 80).await;
-    // It comes when the first lookup has ended.
+    // The response arrives after the first lookup has ended.
     assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 503);
     for address in ["127.0.0.1", "127.0.0.2"] {
         *records.lock().unwrap() = Some([parse_ips(&[address]), parse_ips(&[])]);
@@ -397,7 +397,8 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
                     .await
                     .unwrap();
             }
-            // A lookup sends up to two SRV queries, and so may the one that a reload ends.
+            // Six queries ensure one complete new lookup: each lookup sends up to two SRV queries, including a lookup that a
+            // reload cancels.
             let before = queries.load(SeqCst);
             eventually("it is looked up", async || queries.load(SeqCst) >= before + 6).await;
             assert_eq!(

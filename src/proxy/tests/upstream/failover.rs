@@ -1,4 +1,4 @@
-//! If any endpoint can serve a request, one does.
+//! Tests that a request succeeds as long as any endpoint can serve it.
 
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
@@ -72,7 +72,7 @@ async fn no_request_fails_while_any_server_listens() {
             &servers,
             &format!("balance: '{balance}', ejection: {{failures: 2}}"),
         );
-        // Every set of running servers, so each server also runs while it is ejected.
+        // Tries every nonempty subset of running servers, so each server also runs while it is ejected.
         for running in 1..1 << count {
             for (index, server) in servers.iter_mut().enumerate() {
                 server.set_running(running >> index & 1 == 1).await;

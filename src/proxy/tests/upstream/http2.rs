@@ -131,7 +131,7 @@ async fn a_server_that_allows_few_streams_gets_more_connections_up_to_the_bound(
     .await;
     let gateway = server.start_gateway("    connections_max: 2\n    pending_timeout: 1m\n");
     with_timeout(async {
-        // The first tells how many streams the server allows.
+        // The first request lets the gateway learn how many streams the server allows.
         assert_eq!(gateway.send_request(GET).await.status(), 200);
         let mut clients = Vec::new();
         for _ in 0..5 {
@@ -348,7 +348,7 @@ async fn a_server_that_goes_away_finishes_what_it_has_and_gets_no_more_on_that_c
         slow.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n").await;
         arrived.notified().await;
         server.goaway_trigger.notify_waiters();
-        // Not even a POST is lost while the connection winds down, or sent on to another host.
+        // While the connection drains, no request is lost or forwarded with a different host, not even a POST.
         while server.connection_count() < 2 {
             let post = "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 2\r\n\r\nhi";
             let response = gateway.send_request(post).await;
@@ -384,7 +384,7 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
     let gateway = server.start_gateway("    response_timeout: 200ms\n    idle_timeout: 1m\n");
     with_timeout(async {
         let hang = "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n";
-        // What belongs to the beginning of a connection has been said.
+        // The first request completes the initial exchange of frames on the connection.
         assert_eq!(gateway.send_request(GET).await.body_text(), "ok");
         assert_eq!(gateway.send_request(hang).await.status(), 504);
         assert_eq!(
@@ -431,7 +431,8 @@ enum ServerAction {
     Respond408,
 }
 
-/// Reads one raw HTTP/2 frame. A real server cannot be made to refuse a request that it has read.
+/// Reads one raw HTTP/2 frame. The tests use raw frames, because a real server cannot be made to refuse a request that it has
+/// read.
 async fn read_frame(peer: &mut RawConnection) -> Option<(u8, u8, u32, Vec<u8>)> {
     while peer.read_buffer.len() < 9 {
         peer.fill_read_buffer().await.then_some(())?;

@@ -43,7 +43,7 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
                     .status(),
                 200
             );
-            // Without either, it would take 50 s.
+            // With the default idle timeout, the connection would close only after 50 s.
             closes.recv().await.unwrap();
         })
         .await;
@@ -127,8 +127,8 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
     }
 }
 
-/// The server's timeout for an idle connection crosses the next request (RFC 9110 §15.5.9). A socket filter that drops all
-/// incoming segments keeps that request in flight.
+/// The server closes an idle connection while the next request is in flight (RFC 9110 §15.5.9). To simulate the race, a socket
+/// filter drops all segments that arrive at the server.
 #[tokio::test]
 async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_received_once() {
     for last in [RESPONSE_408, ""] {

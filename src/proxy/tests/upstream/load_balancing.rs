@@ -148,7 +148,7 @@ async fn paths_and_parameters_are_keys_and_of_several_the_first_counts_that_a_re
         NamedUpstream::start("c").await,
     ];
     let targets: Vec<_> = servers.iter().map(NamedUpstream::url).collect();
-    // What is the same to each, and what is not: `N` is a number.
+    // Each case has a hash setting and two request targets with the same hash key. `N` stands for a number.
     for (balance, same) in [
         ("hash:path", ["/N?a=1", "/%61/../N?a=2"]),
         ("hash:query:user", ["/x?user=N&user=0&b", "/y?user=0&user=N"]),
@@ -200,7 +200,8 @@ async fn the_server_with_fewer_requests_in_flight_is_chosen() {
         fast.url()
     ));
     with_timeout(async {
-        // With one request in flight the slow server loses every comparison; without, it is drawn by chance.
+        // While the slow server has a request in flight, it loses every load comparison. While it has none, it is selected at
+        // random.
         let mut waiting = Vec::new();
         while slow.connection_count() == 0 {
             let mut client = gateway.connect().await;
@@ -335,7 +336,7 @@ async fn a_server_whose_responses_are_mended_passes_its_checks() {
          health: {{path: /, interval: 20ms, unhealthy_after: 1}}\n",
         server.address
     ));
-    // What came of the first is known when the next one is made.
+    // The result of the first health check is known once the second check begins.
     eventually("it is checked", async || server.connection_count() > 1).await;
     assert!(gateway.metrics().upstreams.remove(0).endpoints[0].is_healthy);
 }
@@ -343,7 +344,7 @@ async fn a_server_whose_responses_are_mended_passes_its_checks() {
 #[tokio::test]
 async fn a_server_that_takes_connections_and_never_answers_is_taken_out_by_checks() {
     let well = NamedUpstream::start("well").await;
-    // It has a backlog, and nobody who accepts from it.
+    // The kernel queues connections in the listener's backlog, but they are never accepted.
     let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let gateway = start_gateway_from_yaml(&format!(
         "upstreams:\n  - name: up\n    targets: ['http://{}', '{}']\n    ejection: {{failures: 0}}\n    \
@@ -455,7 +456,7 @@ async fn the_example_serves_each_of_its_routes() {
             &format!(":{}", server.upstream.address.port()),
         );
     }
-    // Checks of `/healthz` are requests like others to these servers, and pass.
+    // These servers treat `/healthz` like any other request, so the health checks pass.
     let gateway = Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     with_timeout(async {
         for _ in 0..20 {
@@ -465,7 +466,7 @@ async fn the_example_serves_each_of_its_routes() {
         let first = gateway.send_request(cached).await.body_text().to_owned();
         assert!(["one", "two"].contains(&first.as_str()));
         assert_eq!(gateway.send_request(cached).await.body_text(), first);
-        // Nobody listens there.
+        // No server listens at the address of the gRPC upstream.
         let call = "POST /pkg.Service/Method HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
         assert_eq!(gateway.send_request(call).await.status(), 502);
     })

@@ -50,7 +50,7 @@ async fn a_connection_on_which_somebody_signed_in_carries_requests_of_nobody_els
         }
         assert_eq!(send_with_auth(&mut alice, "").await, (200, "alice".to_owned()));
         assert_eq!(send_with_auth(&mut bob, "").await, (200, "bob".to_owned()));
-        // A stranger, while theirs are idle, and once they are gone.
+        // An unauthenticated client is rejected, both while the authenticated connections are idle and after they have closed.
         for _ in 0..2 {
             let mut stranger = gateway.connect().await;
             assert_eq!(send_with_auth(&mut stranger, "").await.0, 401);

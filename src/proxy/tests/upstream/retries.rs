@@ -119,7 +119,7 @@ async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads
     let gateway = start_with_upstream(&upstream, "");
     let sent = "x".repeat(200_000);
     with_timeout(async {
-        // Whether the server's answer or its end is noticed first is a matter of chance.
+        // The gateway may notice either the server's response or its close first, so the test repeats.
         for _ in 0..30 {
             let mut client = gateway.connect().await;
             let head = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n";
@@ -285,7 +285,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
                 ended.send(client.read_message().await.status()).unwrap();
             });
         }
-        // Two may try again, a tenth of those in flight. The others are told at once.
+        // The budget allows two retries, a tenth of the requests in flight. The other requests fail immediately.
         for _ in 0..CLIENTS - 2 {
             assert_eq!(ends.recv().await, Some(502));
         }
@@ -333,7 +333,7 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
         if number > 0 {
             peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
                 .await;
-            // Never silent for long, and never done.
+            // Sends data frequently, but never finishes the response.
             while tokio::time::timeout(Duration::from_millis(20), peer.fill_read_buffer())
                 .await
                 .is_err()

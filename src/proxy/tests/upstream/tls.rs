@@ -39,7 +39,7 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
             &authority,
             502,
         ),
-        // The certificate says no address, which is what the target has for a host.
+        // The target's host is an IP address, but the certificate lists no IP address.
         ("tls: {ca_file: FOLDER/ca.pem}", &authority, 502),
         (
             "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}",
@@ -117,7 +117,7 @@ async fn the_protocol_is_what_both_ends_agree_on() {
         with_timeout(async {
             for _ in 0..3 {
                 let response = gateway.send_request(GET).await;
-                // What the second gateway says of how it was asked, as its own server saw it.
+                // The echoed `Via` header shows the HTTP version that the second gateway received.
                 let seen = response.body_text().to_ascii_lowercase();
                 assert!(seen.contains(&format!("via: {via}\r\n")), "{protocol}: {seen}");
                 assert!(seen.contains("host: shop.test\r\n"), "{protocol}: {seen}");
@@ -196,7 +196,7 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
         Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
     };
     let inner = secure_listener(&format!("http://{}", upstream.address), "");
-    // What the server would rather speak is HTTP/2, which has no upgrades.
+    // The server prefers HTTP/2, which does not support upgrades.
     for protocol in ["http1", "auto"] {
         let trust = format!(", protocol: {protocol}, tls: {{ca_file: {folder}/ca.pem, server_name: a.test}}");
         let outer = secure_listener(&format!("https://{}", inner.address()), &trust);
@@ -237,7 +237,7 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
     let server = MockUpstream::spawn(move |peer, _| {
         let accepting = acceptor.accept(peer.stream);
         async move {
-            // A client that offers nothing else is turned away.
+            // The handshake fails if the client does not offer HTTP/2.
             let Ok(stream) = accepting.await else { return };
             let service =
                 hyper::service::service_fn(async |request: http::Request<hyper::body::Incoming>| {

@@ -120,7 +120,7 @@ impl std::fmt::Debug for SniResolver {
 }
 
 impl ResolvesServerCert for SniResolver {
-    /// Selects a certificate that the client can verify; those for one name differ in their key type.
+    /// Selects a certificate that the client can verify. One host name may have several certificates with different key types.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let fits = |key: &&Arc<CertifiedKey>| key.key.choose_scheme(hello.signature_schemes()).is_some();
         let mut candidates = self.candidate_certs(hello.server_name());

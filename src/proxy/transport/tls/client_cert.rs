@@ -21,7 +21,7 @@ const XFCC_HEADER_BYTES_MAX: usize = 4096;
 pub(crate) struct ClientCertificate {
     /// The `X-Forwarded-Client-Cert` value, if the listener forwards it.
     pub(crate) xfcc_header: Option<HeaderValue>,
-    /// The name that rules select and count by.
+    /// The client's name, which rate limit rules can match and count by.
     pub(crate) name: Option<Arc<str>>,
 }
 

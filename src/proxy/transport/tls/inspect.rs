@@ -186,7 +186,7 @@ impl TlsFileInspector {
             Err(error) => return self.report_error(named.setting_path, &error),
         };
         let path = file.path.display();
-        // Public bundles have a few such CAs among many others.
+        // Warns only if every CA has an unsupported key, because public bundles contain a few such CAs.
         let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
         if let Some([kind, ..]) = kinds.as_deref() {
             let problem = format!("`{path}` cannot verify any peer: {kind} keys are not supported");
@@ -257,7 +257,7 @@ fn suggested_fix(error: &TlsError) -> &'static str {
         TlsError::Pem { .. } | TlsError::Lacking { .. } => {
             "use a PEM file (`-----BEGIN …`); private keys must not have a passphrase; `openssl x509` converts DER and `TRUSTED CERTIFICATE`"
         }
-        // The message has the remedy.
+        // The error message already contains the remedy.
         TlsError::Key {
             source: RustlsError::InvalidCertificate(_),
             ..

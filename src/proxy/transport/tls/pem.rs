@@ -27,7 +27,8 @@ pub(super) struct PemFile {
     text: Vec<u8>,
 }
 
-/// Returns a PEM label if it is safe to show. If a key has lost its line breaks, the parser takes the whole key for the label.
+/// Returns a PEM label if it is safe to show in an error. A label can be secret: if a private key has lost its line breaks, the
+/// parser treats the whole key as the label.
 fn printable_pem_label(name: &[u8]) -> Option<&str> {
     let is_plain = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || *byte == b' ';
     let name = Some(name).filter(|name| name.len() <= LABEL_BYTES_MAX && name.iter().all(is_plain))?;

@@ -157,7 +157,8 @@ impl PemFiles {
             let served = ServedCertificate::new(cert, key, &config.hosts)?;
             let name = match PemSource::from(&*config.cert) {
                 PemSource::File(path) => path.to_owned(),
-                // The configuration key is not a stable name, because it changes with the preceding listeners.
+                // Inline PEM is not named by its setting, because the setting's index changes when earlier listeners are added
+                // or removed.
                 PemSource::Text(_) => format!("PEM for {}", served.display_name()).into(),
             };
             Ok((name, served))

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 
 use crate::protocol::body::BodyProgress;
 
-/// How long a server that has rejected a request may leave its body unread. Many never read it, and a client that reads
-/// only after sending is blocked until Weir discards the rest.
+/// How long an upload may stall after the server has rejected the request. Many servers never read the rest of the body. A
+/// client that reads only after sending is then blocked until Weir discards the rest.
 const REJECTED_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The progress and timeouts of a request body that is still being sent after its response.
@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the seconds until an upload is aborted that progresses for 100 s and then stalls.
+    /// Simulates an upload that progresses for 100 s and then stalls. Returns the seconds until it is aborted.
     async fn seconds_until_abort(is_rejected: bool, waits_for_client: bool) -> u64 {
         let (progress, started) = (Rc::<BodyProgress>::default(), tokio::time::Instant::now());
         let upload = UploadAfterResponse {

@@ -41,8 +41,8 @@ impl UpstreamSocket {
         self.request_bytes = 0;
     }
 
-    /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
-    /// acknowledgments are delayed, and the kernel ignores the one in a reset.
+    /// Whether the server has acknowledged no byte of the last request. The result is reliable only after a FIN or a response,
+    /// because TCP delays acknowledgments and the kernel ignores the acknowledgment in a reset.
     pub(crate) fn is_request_undelivered(&self) -> bool {
         let unacked = if self.is_tcp {
             self.socket.unacked_bytes()

@@ -15,12 +15,13 @@ const FAILURE_REPORT_TTL: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct FailureStreak {
     failure_count: AtomicU64,
-    /// The time of the last failure, and the reason of an early one, so that the reported reason stays stable.
+    /// The time of the latest failure, and the reason to report. The reason is fixed early in the streak, so that the report
+    /// stays stable.
     last_failure: Mutex<Option<(Instant, String)>>,
 }
 
 impl FailureStreak {
-    /// Resets the streak. It usually only reads, so that workers can share the cache line.
+    /// Resets the streak. Writes only if the count is nonzero, so that workers can keep sharing the cache line.
     pub(crate) fn record_success(&self) {
         if self.failure_count.load(Relaxed) > 0 {
             self.failure_count.store(0, Relaxed);

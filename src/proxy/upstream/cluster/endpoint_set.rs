@@ -139,13 +139,15 @@ impl EndpointSet {
                 && other.endpoint.resolved_address.is_routable()
                 && other.state().status == EndpointStatus::Healthy
         };
-        // A standby takes over only once all endpoints before it are ejected.
+        // A healthy standby lifts the ejection limit, because the standby gets traffic only after all preferred endpoints are
+        // ejected.
         let is_allowed = may_eject(ejected, self.members.len(), &self.config.ejection)
             || self.members.iter().any(is_standby);
         let Some(member) = find_entry(&mut self.members, endpoint) else {
             return false;
         };
-        // The count restarts either way, so the next ejection attempt follows the same number of failures.
+        // The failure count is reset even if the ejection is not allowed, so the next attempt needs the same number of
+        // failures.
         member.endpoint.reset_failures();
         if !is_allowed || member.ejection.ends_at().is_some() {
             return false;

@@ -19,8 +19,8 @@ impl Ejection {
         self.ends_at
     }
 
-    /// Ejects the endpoint at `now`, for the base time multiplied by its ejection count. Each base time since the last
-    /// readmission reduces that count by one.
+    /// Ejects the endpoint at `now`, for the base ejection time multiplied by its ejection count. The count first drops by one
+    /// for each base ejection time that has elapsed since the last readmission.
     pub(crate) fn eject(&mut self, config: &EjectionConfig, now: Instant) {
         let healthy_time = now.saturating_duration_since(self.readmitted_at.unwrap_or(now));
         let decay = healthy_time.as_nanos().checked_div(config.base_time.as_nanos());
@@ -84,7 +84,7 @@ mod tests {
                 "{factor}"
             );
         }
-        // Four times in a row, less two good base times.
+        // Two base ejection times without an ejection reduce the count from four to two. The next ejection raises it to three.
         now += BASE_EJECTION_TIME * 2;
         ejection.eject(&config, now);
         assert_eq!(ejection.ends_at(), Some(now + BASE_EJECTION_TIME * 3));

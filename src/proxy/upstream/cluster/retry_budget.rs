@@ -13,7 +13,8 @@ pub(crate) struct RetryBudget {
 }
 
 impl RetryBudget {
-    /// Allows `permille` thousandths of the requests in flight, or `min` if that is more.
+    /// Creates a budget that allows concurrent retries for `permille` thousandths of the requests in flight, but at least `min`
+    /// retries.
     pub(crate) fn new(permille: u32, min: u32) -> Self {
         Self {
             active_retries: AtomicU32::new(0),

@@ -64,7 +64,8 @@ impl EndpointSnapshot {
         !self.endpoints.is_empty() && !self.endpoints.iter().any(self.availability_filter())
     }
 
-    /// Returns a test for endpoints that are healthy and not ejected. Unroutable ones pass only if there are no others.
+    /// Returns a predicate that accepts endpoints that are healthy and not ejected. It accepts unroutable endpoints only if
+    /// there are no routable ones.
     fn availability_filter(&self) -> impl Fn(&EndpointState) -> bool + use<> {
         let is_routable = |state: &EndpointState| state.endpoint.resolved_address.is_routable();
         let any_routable = self.endpoints.iter().any(is_routable);

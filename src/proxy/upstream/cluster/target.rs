@@ -102,7 +102,7 @@ impl TargetAddressing {
         }
         headers.remove(header::CONNECTION);
         headers.remove(header::UPGRADE);
-        // An earlier attempt over HTTP/1 may have added it.
+        // An earlier attempt over HTTP/1 may have added `Transfer-Encoding`.
         headers.remove(header::TRANSFER_ENCODING);
         let host = headers.remove(header::HOST);
         let authority = |value: &HeaderValue| Authority::try_from(value.as_bytes()).ok();
@@ -117,7 +117,7 @@ impl TargetAddressing {
     }
 }
 
-/// Returns whether requests with `method` are expected to have a body (RFC 9110 §9.3). Unknown methods are.
+/// Returns whether requests with `method` are expected to have a body (RFC 9110 §9.3). Returns true for unknown methods.
 fn expects_body(method: &Method) -> bool {
     let others = [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS];
     !others.contains(method)
@@ -189,7 +189,7 @@ mod tests {
                 && !request.headers().contains_key(header::CONNECTION)
         );
         assert_eq!(request.headers()[header::TE], "trailers");
-        // What no URI can hold falls back to the target.
+        // If `Host` is not a valid URI authority, the target's authority is used.
         let request = prepared_request("http://[::1]:81", Some("a:b:c"), HttpVersion::Http2);
         assert_eq!(request.uri(), "http://[::1]:81/x?y");
     }

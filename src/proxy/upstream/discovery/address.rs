@@ -35,7 +35,8 @@ impl From<SocketAddr> for EndpointAddress {
 }
 
 impl EndpointAddress {
-    /// Creates an address. One to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
+    /// Creates an endpoint address. If this host has no route to the address, it ranks behind all SRV priorities (RFC 6724 §6,
+    /// rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
         let penalty = u32::from(!is_routable(socket)) * UNROUTABLE_PRIORITY_PENALTY;
         Self {
@@ -49,12 +50,13 @@ impl EndpointAddress {
     }
 }
 
-/// Converts SRV records. A weight is the share of a record within its priority (RFC 2782), so its addresses divide it.
+/// Converts SRV records to endpoint addresses. A record's weight is its share of the traffic within its priority (RFC 2782), so
+/// the weight is divided among the record's addresses.
 pub(crate) fn from_srv(
     targets: &[SrvTarget],
     is_routable: impl Fn(SocketAddr) -> bool,
 ) -> Vec<EndpointAddress> {
-    // By priority and address: the shares by weight, and those if all records had the same weight.
+    // Maps each priority and address to two traffic shares: one by SRV weight, and one as if all records had equal weight.
     let mut priorities = BTreeMap::<u32, BTreeMap<SocketAddr, (f64, f64)>>::new();
     let mut ports = HashMap::new();
     for target in targets {
@@ -101,7 +103,7 @@ mod tests {
 
     use super::*;
 
-    /// Converts records of a priority, a weight and hosts. Hosts from 200 are unroutable.
+    /// Converts `(priority, weight, hosts)` tuples to endpoint addresses. Host numbers of 200 and above are unroutable.
     fn addresses_from_srv_tuples(records: &[(u16, u16, &[u8])]) -> Vec<EndpointAddress> {
         let target = |&(priority, weight, hosts): &(u16, u16, &[u8])| SrvTarget {
             host: String::new(),

@@ -1,8 +1,8 @@
 //! Resolves the host names of targets again whenever their TTLs expire.
 //!
-//! The last answer stays valid if a lookup fails or is empty, so a DNS mistake does not remove a working upstream. This
-//! applies to IPv4 and IPv6 separately: the addresses of a failed lookup stay until the name server reports that the name has
-//! only others. The targets of SRV records follow the same rules.
+//! The last answer stays valid if a lookup fails or is empty, so a DNS mistake does not remove a working upstream. IPv4 and
+//! IPv6 are tracked separately. If the lookup of one family fails, its addresses are kept until the name server reports that
+//! the name has addresses only in the other family. The targets of SRV records follow the same rules.
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
@@ -105,7 +105,7 @@ pub(crate) async fn resolve_loop(
             true => look_up_targets(&resolver, &name, ADDRESSES_PER_TARGET_MAX, previous).await,
             false => Ok(None),
         };
-        // The new addresses with their TTL, and the reason if there are none or some are old.
+        // `found` holds the new addresses with their TTL. `failed` holds the error if all or part of the lookup failed.
         let (found, failed) = match service {
             Ok(Some(found)) if found.targets.is_empty() && found.error.is_some() => {
                 targets.get_or_insert_default();
@@ -116,9 +116,11 @@ pub(crate) async fn resolve_loop(
                 let failed = found.error.map(|error| error.to_string());
                 (Some((addresses, found.ttl)), failed)
             }
-            // The name's own addresses at the configured port may belong to another service.
+            // A name with known SRV records does not fall back to its A and AAAA records, which may lead to another service at
+            // the configured port.
             Err(error) if targets.is_some() => (None, Some(error.to_string())),
-            // Some name servers never answer SRV queries, so a name without known records falls back (RFC 2782, "Usage rules").
+            // Some name servers never answer SRV queries, so a name without known SRV records falls back to its A and AAAA
+            // records (RFC 2782, "Usage rules").
             absent => match look_up(&resolver, &name, &known).await {
                 Ok(found) => {
                     (known, targets) = (found.addresses, None);
@@ -199,7 +201,7 @@ mod tests {
         }
         schedule.delay_after_answer(second);
         assert!(schedule.delay_after_failure(&mut rng) <= 2 * second);
-        // What was found of a part does not outlast its TTL for the other part's failing.
+        // If one address family fails, the backoff never exceeds the TTL of the other family's answer.
         for longest in [4, 8, 9, 9] {
             assert!(schedule.delay_after_partial_answer(9 * second, &mut rng) <= longest * second);
         }

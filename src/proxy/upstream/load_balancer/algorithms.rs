@@ -30,8 +30,8 @@ impl RoundRobin {
         round_robin
     }
 
-    /// Returns a round robin for new `weights`, in which remaining endpoints keep their credit. `previous_index` maps a new
-    /// index to the old one.
+    /// Returns a round robin for new `weights`. Endpoints that existed before keep their credit. `previous_index` maps an
+    /// endpoint's new index to its old index.
     pub(crate) fn reweighted(
         &self,
         weights: &[u32],
@@ -85,8 +85,8 @@ impl RoundRobin {
     }
 }
 
-/// Picks two random endpoints from `usable`, and returns the one with the lower load per weight. If neither `fits`, returns the
-/// least loaded of all that do.
+/// Picks two random endpoints from `usable`, and returns the one with the lower load per weight. If `fits` is false for both,
+/// returns the least loaded endpoint for which `fits` is true.
 pub(crate) fn pick_least_request(
     usable: &[usize],
     weights: &[u32],
@@ -173,7 +173,7 @@ mod tests {
         let weights = [3, 1];
         let mut round_robin = RoundRobin::new(&weights, 0);
         assert_eq!(pick_sequence(&mut round_robin, &weights, 2), [0, 0]);
-        // The second is due; one that comes before it in the list does not set it back.
+        // The second endpoint is next in turn. Inserting a new endpoint before it in the list must not delay that turn.
         let mut renewed = round_robin.reweighted(&[3, 3, 1], |index| index.checked_sub(1));
         assert_eq!(renewed.next(&[3, 3, 1], |index| index > 0), Some(2));
     }
@@ -221,7 +221,8 @@ mod tests {
                 pick_least_request(&usable, &weights, |index| loads[index], |_| true, &mut rng).unwrap();
             loads[index] += 1;
         }
-        // Of n balls the most loaded of n bins has about log log n more than its share; here each within 1 %.
+        // With two random choices, the most loaded of n endpoints exceeds its share by about log log n requests. Here, every
+        // load must be within 1% of its share.
         for (load, share) in loads.iter().zip([2000_u32, 1000, 1000, 4000]) {
             assert!(load.abs_diff(share) * 100 <= share, "{loads:?}");
         }

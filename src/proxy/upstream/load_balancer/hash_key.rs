@@ -46,7 +46,7 @@ impl HashInput<'_> {
     }
 }
 
-/// The value of the cookie `name` (RFC 6265 §5.4). HTTP/2 may send each cookie in a field of its own.
+/// Returns the value of the cookie `name` (RFC 6265 §5.4). HTTP/2 may send each cookie in a separate header field.
 pub(crate) fn cookie<'h>(headers: &'h HeaderMap, name: &[u8]) -> Option<&'h [u8]> {
     let fields = headers.get_all(header::COOKIE).iter();
     let mut pairs = fields.flat_map(|field| field.as_bytes().split(|&b| b == b';'));

@@ -98,7 +98,7 @@ mod tests {
                     moved += 1;
                 }
             }
-            // Its share of all keys, and half of that for the unevenness of a hundred points.
+            // The new endpoint may take its share of all keys, plus 50% because 100 ring points are not evenly spaced.
             let share = f64::from(weight) / f64::from(weights.iter().sum::<u32>() + weight);
             prop_assert!(f64::from(moved) <= share * 1.5 * 4000.0, "{} of {}", moved, share);
             prop_assert!(moved > 0);
@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn all_versions_hash_alike() {
-        // SipHash-1-3 under the zero key, as another implementation has it: a change would move every key.
+        // The expected value comes from another implementation of SipHash-1-3 with an all-zero key. Changing the hash would
+        // remap every key.
         assert_eq!(hash_bytes(b""), 0xd1fb_a762_150c_532c);
     }
 }

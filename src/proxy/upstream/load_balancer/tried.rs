@@ -39,7 +39,8 @@ impl TriedEndpoints {
         self.has_unreachable
     }
 
-    /// Ends the ejection of an endpoint that served the request in place of an unreachable one.
+    /// Ends the ejection of the endpoint of `pool`, if that endpoint served the request because another endpoint was
+    /// unreachable.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn readmit_fallback_endpoint(&self, pool: &EndpointPool) {
         if self.has_unreachable {

@@ -46,13 +46,14 @@ pub(crate) struct WorkerUpstream {
 /// The minimum interval between one worker's failure logs for one upstream. The access log has every failure.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The maximum number of slow connection failures for one TLS passthrough connection.
+/// The maximum number of connection attempts for one TLS passthrough connection. Attempts that are rejected at once do not
+/// count.
 const TCP_ATTEMPTS_MAX: usize = 3;
 
 /// Bounds the connection attempts of one request when thousands of endpoints are down.
 const FAST_FAILED_CONNECTS_MAX: usize = 32;
 
-/// One worker's view of the endpoints at one generation.
+/// One worker's cached view of an upstream's endpoints. It is rebuilt when the endpoints change.
 struct EndpointView {
     generation: u64,
     snapshot: Arc<EndpointSnapshot>,
@@ -80,7 +81,8 @@ pub(crate) struct ConnectionRequest<'t> {
 }
 
 impl WorkerUpstream {
-    /// Creates the load balancer of `worker` out of `workers`. Each worker starts its round robin at a different endpoint.
+    /// Creates the load balancer for the worker with index `worker`, out of `workers` in total. Each worker starts its round
+    /// robin at a different endpoint.
     pub(crate) fn new(
         state: &Arc<UpstreamState>,
         (worker, workers): (usize, usize),
@@ -235,7 +237,8 @@ impl WorkerUpstream {
         Err(error)
     }
 
-    /// Whether a failed connection attempt is not counted as a try: it was rejected at once, and an untried endpoint remains.
+    /// Returns whether a failed connection attempt is exempt from the limit on attempts. It is exempt if it failed before the
+    /// connect timeout and an untried endpoint remains.
     pub(crate) fn is_exempt_from_attempt_limit(
         &self,
         tried: &TriedEndpoints,
@@ -275,7 +278,8 @@ impl WorkerUpstream {
         };
         let reserved = tokio::time::timeout(self.state.config.pending_timeout, waiting).await;
         drop(entry);
-        // Requests that arrived while this one was being woken are queued behind it, and nothing else would wake them.
+        // Wake the next queued request if capacity remains. It may have been queued while this request was waking up, and no
+        // other event would wake it.
         let has_capacity = |pool: &Rc<EndpointPool>| pool.has_capacity(None);
         if self.view.borrow().pools.iter().any(has_capacity) {
             self.queue.wake_one();
@@ -307,8 +311,8 @@ impl WorkerUpstream {
         pool.reserve(request.needs_new_conn, request.required_version)
     }
 
-    /// Returns the next endpoint that has capacity. One that was tried is chosen only if there is no other. After a connection
-    /// failure, the others include standbys, ejected and unhealthy endpoints.
+    /// Returns the pool of the next endpoint that has capacity, preferring endpoints that the request has not tried. After a
+    /// connection failure, untried standby, ejected and unhealthy endpoints are also preferred to tried ones.
     fn choose_pool(
         &self,
         view: &mut EndpointView,
@@ -338,7 +342,7 @@ impl WorkerUpstream {
         } else if !request.tried.has_unreachable() || !(0..pools.len()).any(|index| is_new(&index)) {
             choose_among(&has_room)
         } else if usable.iter().any(is_new) {
-            // Waiting for a busy endpoint is better than another certain failure.
+            // Wait for a busy, untried endpoint instead of retrying an endpoint that has already failed.
             None
         } else {
             let fallbacks = (0..pools.len()).filter(|index| is_new(index) && has_room(*index));
@@ -375,7 +379,7 @@ impl WorkerUpstream {
 
     /// Builds a view of the current endpoints, reusing their `known` pools.
     fn build_endpoint_view(&self, known: &[Rc<EndpointPool>], now: Instant) -> EndpointView {
-        // Read before the snapshot, so that no change between the two is missed.
+        // Read the generation before the snapshot, so that a change between the two reads causes another rebuild.
         let generation = self.state.endpoints_generation();
         let snapshot = self.state.snapshot();
         let known = known.iter().map(|pool| (Arc::as_ptr(&pool.endpoint), pool));

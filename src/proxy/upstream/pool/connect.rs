@@ -61,7 +61,8 @@ impl ConnectPermit {
 /// Opens a connection to the Unix socket of `target`, or else to `address`.
 pub(crate) async fn connect_socket(target: &Target, address: SocketAddr) -> Result<TcpStream, UpstreamError> {
     if let Some(path) = target.unix_path() {
-        // Reads, writes and shutdowns are the same calls on all stream sockets. One type for both saves a branch in each.
+        // Wrap the Unix socket in a `TcpStream`. Read, write and shutdown are the same system calls for both socket types, and
+        // using one type saves a branch in each call.
         let convert = |stream: UnixStream| TcpStream::from_std(OwnedFd::from(stream.into_std()?).into());
         let connected = UnixStream::connect(path).await.and_then(convert);
         return connected.map_err(|error| match is_resource_exhaustion(&error) {

@@ -23,8 +23,8 @@ use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
 use crate::upstream::cluster::target::{HttpVersion, TargetAddressing};
 
-/// The margin before the server's keep-alive timeout. A connection is not reused within it, because a request may be in transit
-/// for that long. Capped at half of the timeout.
+/// An idle connection is not reused within this margin before the server's keep-alive timeout, because the request could arrive
+/// after the timeout. The margin is capped at half of the timeout.
 const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
 
 /// One worker's connections to one endpoint.
@@ -38,7 +38,7 @@ pub(crate) struct EndpointPool {
     /// The number of connections that are open or being opened.
     open_connection_count: Rc<Cell<usize>>,
     connections_max: usize,
-    /// Whether a connection is being opened that may use HTTP/2, and so be shared.
+    /// Whether the pool is opening a connection that may use HTTP/2. Other requests could share such a connection.
     is_opening_http2: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
     /// Whether the endpoint was removed. A retired pool stores no connections.
@@ -168,8 +168,8 @@ impl EndpointPool {
         Some(Lease::new(self, Connection::Http1(idle.connection), true))
     }
 
-    /// Returns whether a new connection may be opened. While a connection that may be shared is opening, or its stream limit is
-    /// unknown, requests that could use it wait instead.
+    /// Returns whether a new connection may be opened. Requests that can use HTTP/2 must wait instead while a potential HTTP/2
+    /// connection is still opening or its stream limit is unknown.
     fn may_open_connection(&self, protocol: Option<HttpVersion>) -> bool {
         let shared = self.http2_conns.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.is_stream_limit_known.get() || it.sender.is_closed();
@@ -260,8 +260,8 @@ impl ConnectPermit {
         Lease::new(&self.pool, Connection::Http1(line), false)
     }
 
-    /// Adds the newly opened HTTP/2 connection to the pool, and returns a lease of one stream and the connection. `silence`
-    /// tracks how long the server has sent nothing.
+    /// Adds the newly opened HTTP/2 connection to the pool, and returns a lease of one of its streams together with the
+    /// connection. `silence` tracks the time since the server last sent data.
     pub(crate) fn lease_http2(
         self,
         sender: http2::RequestSender,

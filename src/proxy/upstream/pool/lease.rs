@@ -34,8 +34,8 @@ pub(crate) struct Lease {
     pub(crate) is_counted_in_flight: bool,
     /// The upload progress of the request body, if there is one.
     pub(crate) upload_progress: Option<Rc<BodyProgress>>,
-    /// Whether the connection must not be reused because the server responded with HTTP/1.0, which cannot send a body of
-    /// unknown length.
+    /// Whether the connection must not be reused because the server responded with HTTP/1.0. A later request could have a body
+    /// of unknown length, which HTTP/1.0 cannot carry.
     pub(crate) must_close: bool,
     /// The response is a redirect or an error, so the server may not want the rest of the request.
     pub(crate) has_redirect_or_error_status: bool,
@@ -110,7 +110,8 @@ impl Lease {
         }
     }
 
-    /// Reports that the response has been read to its end. The connection is returned once the request has ended too.
+    /// Reports that the response has been read to its end. The connection returns to the pool once the request body has been
+    /// sent completely.
     pub(crate) fn release(mut self) {
         let Some(progress) = self.upload_progress.take().filter(|_| self.is_uploading()) else {
             return self.return_to_pool();
@@ -124,7 +125,8 @@ impl Lease {
         if self.pinned_connection.is_some()
             && let Connection::Http1(line) = self.connection()
         {
-            // The client's next request must find its pinned connection, and waits for the upload there.
+            // Return the pinned connection at once, because the client's next request needs it. That request waits until the
+            // upload has ended.
             spawn_local(line.supervise_upload(upload));
             return self.return_to_pool();
         }

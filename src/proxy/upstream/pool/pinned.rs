@@ -1,7 +1,8 @@
 //! Upstream connections that are pinned to one client connection.
 //!
-//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6): all later requests on it count as the same
-//! user's. It therefore carries the requests of one client connection only, and closes with it.
+//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6), so the server attributes all later requests on
+//! the connection to the same user. Such an upstream connection therefore serves only one client connection, and closes when
+//! that client connection closes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -30,8 +31,8 @@ impl PinnedConnection {
         self.idle.replace(Some((Rc::clone(pool), line)));
     }
 
-    /// Leases the pinned connection to the upstream `state`, after its previous exchange has finished. Returns `None` if there
-    /// is none, or if the server has closed it.
+    /// Leases the client's pinned connection for the upstream `state`. Waits until the previous exchange on the connection has
+    /// finished. Returns `None` if there is no such connection, or if the server has closed it.
     pub(crate) async fn take_lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
         let is_match = |(pool, _): &mut (Rc<EndpointPool>, Http1Connection)| pool.belongs_to(state);
         let (pool, line) = self.idle.borrow_mut().take_if(is_match)?;

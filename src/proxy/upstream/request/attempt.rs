@@ -133,8 +133,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the seconds until the timeout for a server that never responds, if the only frame of the request body is sent
-    /// after `frame_at` seconds.
+    /// Simulates a server that never responds, and returns the seconds until the request times out. The request body has one
+    /// frame, which is sent after `frame_at` seconds.
     async fn seconds_until_timeout(frame_at: u64) -> u64 {
         let begun = Instant::now();
         let progress = BodyProgress::default();

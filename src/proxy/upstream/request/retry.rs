@@ -1,11 +1,16 @@
 //! Sends one request to an upstream over an idle or a new connection, and retries it when that is safe.
 //!
-//! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry is safe only if
-//! sending the request twice has the effect of sending it once: the request was never written, or the server reports that it
-//! did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `client::socket`), or it is idempotent
-//! (RFC 9110 §9.2.2, RFC 9112 §9.3.1). Its body, if any, must also have been buffered. Retries are bounded by the number of
-//! attempts and by the upstream's budget. Only refused connections and the replacement of one closed pooled connection are not
-//! counted. There is no retry after the response headers have been forwarded.
+//! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry requires that
+//! the body, if any, was buffered, and that one of these conditions holds:
+//!
+//! - The request was never written.
+//! - The server reports that it did not process the request (RFC 9113 §6.8, §8.7).
+//! - The server received no part of the request (RFC 9110 §15.5.9, `client::socket`).
+//! - The request is idempotent (RFC 9110 §9.2.2, RFC 9112 §9.3.1).
+//!
+//! Retries are limited by the number of attempts and by the upstream's retry budget. Refused connections and the first
+//! replacement of a closed pooled connection do not count toward these limits. There is no retry after the response headers
+//! have been forwarded.
 
 #![expect(clippy::disallowed_methods, reason = "reads the clock and randomness")]
 
@@ -66,13 +71,14 @@ pub(crate) struct ForwardParams<'r> {
 
 /// A request, and the state of the attempts to send it to the endpoints of an upstream.
 ///
-/// It owns the request to keep the futures below small, because each is copied as a whole before it runs.
+/// This struct owns the request so that the futures of its methods stay small. Their size matters because each future is copied
+/// as a whole before it runs.
 pub(crate) struct RequestAttempts<'r> {
     upstream: &'r WorkerUpstream,
     params: ForwardParams<'r>,
     /// The request to send. Each attempt takes the body and leaves the headers.
     request: Request<RequestBody>,
-    /// Whether the client sent a Host. Otherwise each endpoint adds its own.
+    /// Whether the client sent a `Host` header. If not, each attempt sets the header for its endpoint.
     has_client_host_header: bool,
     /// The body of the current attempt, if it may be sent again.
     retry_body: Option<RetryBody>,
@@ -86,11 +92,12 @@ pub(crate) struct RequestAttempts<'r> {
     needs_new_conn: bool,
     /// The required HTTP version, if any.
     required_version: Option<HttpVersion>,
-    /// Whether the request authenticates its connection, which no other client may use afterward.
+    /// Whether the request uses connection-based authentication (NTLM or Negotiate). If so, no other client may use the
+    /// connection afterward.
     has_connection_auth: bool,
     /// The budget permit for the current retry.
     permit: Option<RetryPermit<'r>>,
-    /// Whether the response has taken over the request's in-flight count.
+    /// Whether a response was received. From then on, the response is responsible for counting the request as in flight.
     has_response: bool,
 }
 
@@ -183,7 +190,7 @@ impl<'r> RequestAttempts<'r> {
                 timeout: self.params.timeouts.response,
                 started_at: now,
             };
-            // The block keeps the response, which is large, out of the future.
+            // This block drops the large response before the next `await`, so that the future does not have to store it.
             let pause = {
                 let outcome = {
                     let sent = pin!(self.send_attempt(&lease, now));
@@ -339,8 +346,8 @@ impl<'r> RequestAttempts<'r> {
         }
     }
 
-    /// Handles a 408 that may be the timeout of an idle connection (RFC 9110 §15.5.9). An application that has processed the
-    /// request can send the same response.
+    /// Handles a 408 response that may only mean that the idle connection timed out (RFC 9110 §15.5.9). An application can also
+    /// send 408 after processing the request, so only an idempotent or undelivered request is retried.
     #[cold]
     fn on_idle_408_response(&mut self, reply: UpstreamResponse, pool: &Rc<EndpointPool>) -> StepAfterAttempt {
         let is_safe = self.is_idempotent || reply.lease.is_request_undelivered();
@@ -434,8 +441,8 @@ impl<'r> RequestAttempts<'r> {
         body.map(|body| self.prepare_retry(body)).is_some()
     }
 
-    /// Returns whether to retry over a new connection, after a connection of `pool` closed before the server processed the
-    /// request. The first replacement is not counted. Later ones have the same limit as failed connection attempts.
+    /// Returns whether to retry over a new connection after a connection of `pool` closed before the server processed the
+    /// request. The first such retry does not count as an attempt. Later retries are limited like failed connection attempts.
     fn replace_connection(&mut self, pool: &Rc<EndpointPool>) -> bool {
         if !self.needs_new_conn {
             self.needs_new_conn = true;
@@ -479,8 +486,8 @@ impl<'r> RequestAttempts<'r> {
         self.upstream.random_jitter(delay_max)
     }
 
-    /// Returns whether to buffer the body, which is useful if a retry after the attempt on `lease` may be both safe and
-    /// allowed.
+    /// Returns whether to buffer the request body. Buffering is useful only if the request might be retried after the attempt
+    /// on `lease`.
     fn should_buffer_body(&self, lease: &Lease) -> bool {
         let has_retries = self.attempts_left > 0 && retries_on_status(self.config());
         // An HTTP/2 server may report that it did not process a request, and an idle connection may have closed before the

@@ -1,7 +1,7 @@
 //! Loads the configuration directory, and polls it for changes.
 //!
-//! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
-//! agree, because a partially written file can be valid.
+//! Polling compares file contents, so a swapped ConfigMap is detected like any other change. A change is loaded only after two
+//! consecutive polls read the same contents, because a partially written file can look valid.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -121,13 +121,14 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
         let Err(cause) = visit() else { continue };
         let is_optional = !requires_directory || path != settings.config_directory;
         match cause.kind() {
-            // envoyproxy/ratelimit skips it too. It is transient while a key is being removed from a ConfigMap.
+            // Skip a dangling symbolic link, as envoyproxy/ratelimit does. Such a link exists briefly while a key is being
+            // removed from a ConfigMap.
             io::ErrorKind::NotFound if is_optional && path.is_symlink() => {
                 let warning = format!("{}: the target of the link is missing", path.display());
                 contents.warnings.push(warning);
             }
             io::ErrorKind::NotFound if is_optional => {}
-            // Such as `lost+found` on a volume. envoyproxy/ratelimit skips it too.
+            // Skip an unreadable directory, such as `lost+found` on a volume, as envoyproxy/ratelimit does.
             io::ErrorKind::PermissionDenied if is_optional && path.is_dir() => {
                 contents.warnings.push(format!("{}: {cause}", path.display()));
             }
@@ -189,7 +190,8 @@ mod tests {
     use super::*;
     use crate::standalone::environment::{ConfigSource, Environment};
 
-    /// Creates `files` below `RUNTIME_ROOT/app`, and returns those that are read, and the warnings.
+    /// Creates the space-separated `files` below `RUNTIME_ROOT/app`, and loads the configuration directory. Returns the names
+    /// of the files that were read, and the number of warnings.
     fn create_and_read_files(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {
         let root = tempfile::tempdir().unwrap();
         for name in files.split(' ') {

@@ -30,9 +30,11 @@ const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLi
 /// The maximum size of an xDS response. envoyproxy/ratelimit accepts 4 MiB by default.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The initial and maximum delay before reconnecting. Both are short, because a new replica enforces nothing meanwhile.
+/// The initial and maximum delay before reconnecting. Both are short, because a new replica enforces no limits until it
+/// receives its configuration.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
-/// go-control-plane answers a NACK with the same response at once, so a repeated NACK is delayed.
+/// The delay before sending a repeated NACK. It prevents a busy loop, because go-control-plane answers a NACK by resending the
+/// same response at once.
 const REPEATED_NACK_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Message)]
@@ -104,7 +106,7 @@ struct RateLimitDescriptor {
     value: String,
     #[prost(message, optional, tag = "3")]
     rate_limit: Option<RateLimitPolicy>,
-    /// Left encoded, because prost decodes at most 100 nested messages.
+    /// The encoded child descriptors. They are decoded separately, because prost decodes at most 100 levels of nested messages.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     descriptors: Vec<Bytes>,
     #[prost(bool, tag = "5")]
@@ -145,7 +147,7 @@ pub(crate) async fn watch(service: &Standalone, xds: &XdsSettings, updates: mpsc
             Ok(()) => "the server closed the stream".to_owned(),
             Err(error) => error.to_string(),
         };
-        // Servers end healthy streams at a maximum connection age.
+        // Do not report the first disconnect, because servers also end healthy streams at a maximum connection age.
         if backoff > BACKOFF.0 {
             let details = match &xds.unix_socket_path {
                 Some(path) => format!("{}: {reason}", path.display()),
@@ -158,7 +160,7 @@ pub(crate) async fn watch(service: &Standalone, xds: &XdsSettings, updates: mpsc
     }
 }
 
-/// Runs one stream. It starts without a version, because a restarted server reuses its version numbers.
+/// Runs one xDS stream until it ends. The first request has no version, because a restarted server reuses its version numbers.
 async fn subscribe(
     service: &Standalone,
     xds: &XdsSettings,

@@ -16,7 +16,7 @@ fn parse_period(text: &str) -> Period {
 #[test]
 fn windows_start_at_local_midnight() {
     for case in [
-        // 23 and 25 hours.
+        // Daylight saving time makes these days 23 and 25 hours long.
         "day@Europe/Berlin 2025-03-30T00:00+01 2025-03-31T00:00+02",
         "day@Europe/Berlin 2025-10-26T00:00+02 2025-10-27T00:00+01",
         // Midnight is skipped.
@@ -34,7 +34,8 @@ fn windows_start_at_local_midnight() {
         "week@America/New_York 2025-03-03T00:00-05 2025-03-10T00:00-04",
         "year@Asia/Kathmandu 2024-01-01T00:00+05:45 2025-01-01T00:00+05:45",
         "month-from-15@Asia/Tokyo 2025-12-15T00:00+09 2026-01-15T00:00+09",
-        // A short month starts on its last day, and the next one on the chosen day again.
+        // If a month lacks the chosen start day, the window starts on that month's last day. The next window starts on the
+        // chosen day again.
         "month-from-31 2025-01-31T00:00Z 2025-02-28T00:00Z",
         "month-from-31 2025-02-28T00:00Z 2025-03-31T00:00Z",
         "month-from-31 2025-03-31T00:00Z 2025-04-30T00:00Z",

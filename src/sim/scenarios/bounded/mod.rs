@@ -185,7 +185,8 @@ fn window_periods(world: &World) -> impl Iterator<Item = Period> {
 /// Heals the network and removes stopped nodes from the roster. Checks that every node has a share within three windows.
 fn heal_and_check_shares(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violation> {
     world.heal();
-    // Restart one at a time, or enough nodes without a known group might found a second one.
+    // Restart nodes one at a time. If many start together before they learn of the existing group, they might form a second
+    // group.
     for node in 0..world.nodes.len() {
         if world.serving().len() < schedule.world.nodes && !world.nodes[node].is_alive {
             world.inject(&Fault::Restart { node });
@@ -288,7 +289,8 @@ fn exhaust_limit(
     let is_large = limit >= 100 * nodes && schedule.spread != RequestDistribution::Burst && hits == 1;
     let nearly_all = spendable * 99 / 100;
     let needed = if has_long_wait { spendable } else { nearly_all };
-    // A node that lacks tokens in one window gives away those of the other, so two nodes may swap tokens.
+    // With two windows, a node that lacks tokens in one window gives away its tokens of the other window. Two nodes may
+    // therefore swap tokens.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == RequestDistribution::Burst;
     let is_checked =
         !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);

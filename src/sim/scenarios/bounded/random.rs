@@ -143,7 +143,7 @@ fn random_world(
 ) -> WorldConfig {
     let lengths = windows.iter().map(|window| window.period.nominal());
     let shortest = lengths.min().unwrap_or_default();
-    // All nodes are in the same window for most of its length.
+    // Keep the skew small enough that all nodes agree on the current window most of the time.
     let skew = shortest.mul_f64(rng.random_range(0.02..0.3));
     let skew =
         Duration::from_millis(u64::try_from(skew.as_millis()).unwrap_or(0)).max(Duration::from_millis(30));
@@ -163,7 +163,7 @@ fn random_world(
         retention: Duration::from_millis(rng.random_range(2_000..=60_000)),
         sabotage: None,
     };
-    // The drift of a minute is below 20 ms.
+    // Leave a margin for clock drift, which is below 20 ms per minute.
     let skew_ms = u32::try_from(skew.as_millis() / 2)
         .unwrap_or(0)
         .saturating_sub(10);

@@ -13,7 +13,8 @@ use super::PatternError;
 /// The maximum size of a compiled pattern. Matching time is proportional to that size and to the length of the text.
 const COMPILED_BYTES_MAX: usize = 64 * 1024;
 
-/// The maximum compiled size of a pattern that does not count as large. It fits a path of about 150 characters.
+/// The compiled size in bytes above which a pattern counts as large. A pattern for a path of about 150 characters stays within
+/// this size.
 const SMALL_PATTERN_BYTES_MAX: usize = 8 * 1024;
 
 /// The maximum size of the DFA cache, per pattern and thread.
@@ -41,7 +42,8 @@ impl CompiledPattern {
     }
 
     fn new(text: &str) -> Result<Self, PatternError> {
-        // `a)|(b` must not become valid through the group around it.
+        // Validate the pattern alone first, because wrapping it in a group would make an invalid pattern such as `a)|(b`
+        // valid.
         Parser::new().parse(text).map_err(|error| syntax_error(&error))?;
         let anchored = format!(r"\A(?:{text})\z");
         let compile = |bytes_max| {
@@ -88,7 +90,8 @@ fn lock_registry() -> MutexGuard<'static, Registry> {
     REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Extracts the problem from the last line of the parser's message, whose other lines quote the pattern.
+/// Converts a regex parser error to a `PatternError`. Keeps only the last line of the message, because the other lines quote
+/// the pattern.
 fn syntax_error(error: &impl ToString) -> PatternError {
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();

@@ -17,8 +17,9 @@ const SOURCE_BYTES_MAX: usize = 1024;
 /// A regular expression that is anchored at both ends, and matches in linear time. It works on bytes: `.` and classes match
 /// single bytes, and `\d` and `\w` match ASCII.
 ///
-/// Equal patterns share their compiled form, of 6 to 20 KB. Each worker that uses a pattern adds a cache of 2 to 14 KB. All
-/// workers but the first take one of eight locks in the `regex` crate, chosen by thread, which costs 5 to 8 ns per match.
+/// Equal patterns share one compiled form of 6 to 20 KB. Each worker that uses a pattern adds a cache of 2 to 14 KB. The first
+/// worker matches without locking. Every other worker takes one of eight locks in the `regex` crate, chosen by thread, which
+/// costs 5 to 8 ns per match.
 #[derive(Clone)]
 pub struct Pattern {
     /// The literal prefix of every matching text, which quickly rules out most texts.
@@ -53,8 +54,8 @@ impl Pattern {
         &self.compiled.source
     }
 
-    /// Returns whether the compiled form is several times that of a typical path pattern. A configuration allows fewer large
-    /// patterns.
+    /// Returns whether the compiled pattern is several times larger than a typical path pattern. A configuration may contain
+    /// fewer large patterns than small ones.
     #[doc(hidden)]
     #[must_use]
     pub fn is_large(&self) -> bool {
@@ -73,7 +74,7 @@ impl Pattern {
         has_prefix && self.compiled.regex.is_match(text)
     }
 
-    /// Returns the text that the group `name`, a name or a number, captures.
+    /// Returns the part of `text` that a capture group matches. `name` is the name or number of the group.
     #[must_use]
     pub fn capture<'t>(&self, text: &'t str, name: &str) -> Option<&'t str> {
         let group = self.group_index(name)?;
@@ -90,8 +91,8 @@ impl Pattern {
     }
 }
 
-/// Returns the literal prefix that every match of `pattern` starts with, in the syntax of the `regex` crate or of Perl. Returns
-/// an empty string if no prefix is certain.
+/// Returns the literal prefix that every match of `pattern` starts with, or an empty string if no prefix is certain. `pattern`
+/// can use the syntax of the `regex` crate or of Perl.
 #[doc(hidden)]
 #[must_use]
 pub fn required_prefix(pattern: &str) -> String {
@@ -122,15 +123,15 @@ pub fn required_prefix(pattern: &str) -> String {
     plain
 }
 
-/// Like [`required_prefix`], but also for `(?i)PATTERN` and `(?:PATTERN).*`, the forms of Ingress paths. Returns the prefix, whether
-/// it ignores case, and `REGEX`.
+/// Like [`required_prefix`], but also handles the wrappers of Ingress paths: `(?i)PATTERN` and `(?:PATTERN).*`. Returns the
+/// prefix, whether the pattern ignores case, and the unwrapped `PATTERN`.
 #[doc(hidden)]
 #[must_use]
 pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
     let unflagged = pattern.strip_prefix("(?i)");
     let rest = unflagged.unwrap_or(pattern);
     let inner = rest.strip_prefix("(?:").and_then(|rest| rest.strip_suffix(").*"));
-    // In `(?:a)?(?:b).*`, the parentheses are not one pair.
+    // The outer parentheses may belong to different groups, as in `(?:a)?(?:b).*`. The inner text then fails to parse.
     let balanced = inner.filter(|inner| Parser::new().parse(inner).is_ok());
     let inner = balanced.unwrap_or(rest);
     (required_prefix(inner), unflagged.is_some(), inner)
@@ -212,7 +213,7 @@ impl Replacement {
     /// Returns the replacement for `text`, or `None` if it does not match. `pattern` must be the one passed to `try_new`.
     #[must_use]
     pub fn expand(&self, pattern: &Pattern, text: &str) -> Option<String> {
-        // A group that ends within a character is empty.
+        // A capture group that ends in the middle of a UTF-8 character expands to an empty string.
         self.expand_with(pattern, text, |group| text.get(group).unwrap_or_default())
     }
 
@@ -292,7 +293,7 @@ mod tests {
         ] {
             assert_eq!(digits.matches(text.as_bytes()), matches, "{text:?}");
         }
-        // The shorter alternative does not hide the one that matches all.
+        // The shorter alternative `a` must not prevent `ab` from matching the whole text.
         assert!(compile_pattern("a|ab").matches(b"ab"));
         assert!(compile_pattern("(?i)/API").matches(b"/api"));
         assert!(compile_pattern("(?m)^a$").matches(b"a") && !compile_pattern("(?m)^a$").matches(b"a\nb"));

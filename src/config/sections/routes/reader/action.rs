@@ -165,7 +165,7 @@ impl RouteReader<'_> {
         if let Some(regex) = regex {
             section.require("replacement", "set the replacement for the `regex` match");
             let read = |text: &str| {
-                // A leading capture group gets a slash if it has none.
+                // The replacement may also start with a capture group. A missing leading slash is then added to the result.
                 if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
                     let problem = "the replacement must start with `/` and must not contain `?` or `#`";
                     return fail(problem, "use a path such as `/v2/$1`");

@@ -1,7 +1,7 @@
-//! Reads a route: its matches here, and the rest in the submodules.
+//! Reads a route. This module reads the matches, and the submodules read the rest.
 //!
 //! - `action`: forwarding, redirects and fixed responses.
-//! - `read_traffic_split`: weighted upstreams and mirrors.
+//! - `traffic_split`: weighted upstreams and mirrors.
 //! - `changes`: header and query modifications.
 //! - `policies`: CORS, restrictions and other policies.
 
@@ -52,7 +52,7 @@ pub(crate) fn read_routing(root: &mut Section<'_>) -> RoutingConfig {
     routing
 }
 
-/// The section `read_route_defaults`: defaults that each route can override.
+/// The section `all_routes`: defaults that each route can override.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RouteDefaults {
     pub(crate) auth: Option<AuthConfig>,
@@ -62,7 +62,7 @@ pub(crate) struct RouteDefaults {
     pub(crate) response_headers: Option<ResponseChanges>,
 }
 
-/// Reads the section `read_route_defaults`.
+/// Reads the section `all_routes`.
 pub(crate) fn read_route_defaults(
     root: &mut Section<'_>,
     names: &mut NameRegistry,
@@ -129,7 +129,7 @@ trait FieldName: AsRef<str> + Clone + Eq + Hash {}
 
 impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 
-/// Parses the value in `KEY: off`, which disables a default of `read_route_defaults` for one route.
+/// Parses the value in `KEY: off`, which disables a default from `all_routes` for one route.
 fn parse_off(text: &str) -> Result<(), BadValue> {
     match bool_to_on_off(text) {
         "off" => Ok(()),
@@ -284,7 +284,7 @@ pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, 
 }
 
 impl RouteConfig {
-    /// Creates the route `default`, which forwards every request to `upstream` with the settings of `read_route_defaults`.
+    /// Creates the route `default`, which forwards every request to `upstream` with the settings of `all_routes`.
     pub(crate) fn catch_all(upstream: &str, all: &RouteDefaults) -> Self {
         Self {
             name: "default".to_owned(),

@@ -131,8 +131,8 @@ impl RouteReader<'_> {
         Origins::These(allowed)
     }
 
-    /// Reads an IP restriction, or returns `None` for an empty denylist. `inherited` is the restriction of `read_route_defaults`, which
-    /// this one replaces.
+    /// Reads the IP restriction of a route, or returns `None` for an empty denylist. `inherited` is the restriction from
+    /// `all_routes`, which the route's restriction replaces.
     fn read_ip_restriction(
         self,
         section: &mut Section<'_>,

@@ -3,8 +3,10 @@
 use super::{LIMIT_KEY_PAIRS, Scenario, State};
 
 impl Scenario {
-    /// Returns the replicas that could take shares from now on. Returns `None` if a replica that may hold a share is gone and
-    /// has not returned, or if too few remain to take a first share.
+    /// Returns the replicas that could take shares from now on.
+    ///
+    /// Returns `None` if the roster cannot recover: either a possible share holder has stopped and not restarted, or too few
+    /// replicas remain to take a first share.
     pub(super) fn eligible_replicas(&self, state: &State) -> Option<Vec<usize>> {
         let booted = |replica: &usize| state.replicas[*replica].has_booted;
         let present = |replica: &usize| state.is_running(*replica) && !state.is_leaving(*replica);

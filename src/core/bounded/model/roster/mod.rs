@@ -20,14 +20,15 @@ use state::{Replica, State};
 /// The length of a model tick in milliseconds. It exceeds the retention of departed members, so that the roster forgets them.
 const TICK_MILLIS: u64 = 60 * 60 * 1000;
 
-/// The (limit, key) pairs whose shares are summed: a limit with a remainder under two keys, and one without.
+/// The (limit, key) pairs for which the model sums the shares. The limit 7 leaves a remainder when divided among the replicas,
+/// and is tested with two keys. The limit 60 divides evenly.
 const LIMIT_KEY_PAIRS: [(u64, u128); 3] = [(7, 1), (7, 2), (60, 3)];
 
 const SAFETY_PROPERTY: &str = "shares never exceed the limit";
 
 #[derive(Clone, Debug)]
 struct Scenario {
-    /// The node of each replica. A repeated node is a restart of its earlier replica.
+    /// The node name of each replica. A repeated name means that the node has restarted.
     replica_node_names: Vec<char>,
     /// The number of replicas that start as active members.
     initial_member_count: usize,
@@ -40,7 +41,8 @@ struct Scenario {
     forced_removals_max: usize,
     /// Shares may be taken at any time within a window, not only at its start.
     allows_mid_window_shares: bool,
-    /// A node may restart while its previous process still runs, and the restart does not retire that process.
+    /// Whether a node may restart while its previous process still runs. If so, the restart does not remove the previous
+    /// process from the roster.
     allows_overlapping_incarnations: bool,
     /// New replicas may start without knowing any peer.
     allows_boot_without_peers: bool,
@@ -215,7 +217,7 @@ impl Scenario {
             let clock = state.replica_time(replica).0 / TICK_MILLIS;
             let start = clock - clock % self.window_ticks;
             if start == clock {
-                // Only the window that begins is open: the former's decisions and departed are let go.
+                // Only the new window stays open, so the roster drops the previous window's membership and departed replicas.
                 state.update_roster(replica, |roster, now| {
                     roster.retain(&[UnixMillis(start * TICK_MILLIS)], now);
                 });

@@ -11,7 +11,8 @@ use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
 use cluster::{Faults, NO_FAULTS, TestCluster, WINDOW, WINDOW_START, build_limiters};
 
-/// Sends `requests` of `hits` each to random nodes among `at`, `per_step` in each millisecond.
+/// Sends `requests` requests that cost `hits` each, at a rate of `per_step` per millisecond. Each goes to a random node in
+/// `at`.
 fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): (u64, u64), hits: u32) {
     let mut left = requests;
     while left > 0 {
@@ -29,8 +30,8 @@ fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// The promise, whatever the network does: the cluster holds every admission to the limit. And nobody asks for
-    /// ever once nobody wants anything.
+    /// Tests that the cluster never admits more than the limit, under any network faults. Also tests that token requests stop
+    /// once there is no demand.
     #[test]
     fn never_more_than_the_limit_is_admitted_over_any_network(
         nodes in 2..5_usize,
@@ -65,7 +66,7 @@ proptest! {
         let asks = cluster.token_request_count();
         cluster.run_for_millis(300);
         prop_assert_eq!(cluster.token_request_count(), asks, "somebody asks for ever");
-        // What is left is left because of its size alone, and nobody keeps it from the rest.
+        // Tokens remain only because the requests were too large for them. Requests of one hit can use all of them.
         cluster.faults = NO_FAULTS;
         for _ in 0..5 * limit.max(10) {
             let node = cluster.rng.random_range(0..nodes);
@@ -86,7 +87,7 @@ fn a_healthy_cluster_admits_the_whole_limit_and_not_a_hit_more_whatever_the_traf
                 cluster.assign_all_shares();
                 let at: Vec<usize> = at.clone().collect();
                 send_load(&mut cluster, &at, (10 * limit, per_step), hits);
-                // What the room turned away came in one burst; others come after it.
+                // The wait queue rejected part of the burst, so send more requests at a lower rate.
                 send_load(&mut cluster, &at, (limit, 1), hits);
                 let rest = limit - cluster.admitted_hits(1);
                 let what = format!("{nodes} nodes, {limit}, at {at:?}, {hits} hits, {per_step} at once");
@@ -132,7 +133,7 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
             let node = cluster.rng.random_range(0..3);
             cluster.submit_request(node, 1, 1);
             cluster.run_for_millis(25);
-            // One after the other: none is denied while a right is left.
+            // Requests arrive one at a time, so none is denied while a token is left.
             let asked = cluster.request_counts.admitted
                 + cluster.request_counts.denied
                 + cluster.request_counts.denied_exhausted
@@ -151,7 +152,7 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
 fn denials_are_immediate_while_all_peers_are_empty() {
     let limiters = build_limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
-    // The last one has not decided.
+    // The last node has not taken its share yet.
     (0..2).for_each(|node| cluster.assign_share(node));
     cluster.run_for_millis(2_000);
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
@@ -164,7 +165,7 @@ fn denials_are_immediate_while_all_peers_are_empty() {
     );
     assert_eq!(cluster.request_counts.denied, before.denied + 30);
     assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 1);
-    // It decides late, and those who asked hear of it.
+    // The last node takes its share late, and notifies the nodes that requested tokens from it.
     cluster.assign_share(2);
     cluster.run_for_millis(5);
     assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 0);
@@ -180,7 +181,7 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
         (0..2).for_each(|node| cluster.assign_share(node));
         cluster.run_for_millis(2_000);
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
-        // It decides late, and what tells of it is lost.
+        // The last node takes its share late, and its notifications are lost.
         cluster.cut_links = vec![(2, 0), (2, 1)];
         cluster.assign_share(2);
         cluster.run_for_millis(100);
@@ -225,7 +226,7 @@ fn the_last_live_node_detects_exhaustion() {
     cluster.assign_all_shares();
     cluster.nodes[1].is_alive = false;
     send_load(&mut cluster, &[0], (10, 1), 1);
-    // It could still answer.
+    // The dead node is still considered alive, so requests wait for its reply and time out.
     let timed_out = cluster.request_counts.timed_out;
     assert_eq!((cluster.admitted_hits(1), timed_out), (5, 5));
     cluster.announce_members();
@@ -237,8 +238,10 @@ fn the_last_live_node_detects_exhaustion() {
     assert!(cluster.request_counts.denied >= 9, "{:?}", cluster.request_counts);
 }
 
-/// Makes the node `leaver` leave. `successor` takes over from it and from the replicas in `before`, given with their final
-/// versions. `shares_first` selects the order of the two calls. Returns the final version of `leaver`.
+/// Makes the node `leaver` leave, and returns the final version of its log.
+///
+/// `successor` inherits from `leaver` and from the replicas in `before`, which are given with their final log versions.
+/// `shares_first` selects whether the successor receives the shares before or after it takes over the rows.
 fn hand_off(
     cluster: &mut TestCluster<'_>,
     leaver: usize,
@@ -246,7 +249,7 @@ fn hand_off(
     before: &[(usize, Version)],
     shares_first: bool,
 ) -> Version {
-    // What is in flight is finished before a node leaves: from then on it admits nothing.
+    // Let the requests in flight finish first, because a leaving node admits nothing.
     cluster.run_for_millis(25);
     let now = cluster.now(leaver);
     cluster.nodes[leaver].replication.handle_leave(now);
@@ -301,13 +304,13 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
                 duplicate_percent: 10,
                 delay_max_millis: 10,
             };
-            // Some of it with transfers, some without, and a key that nobody touches before all have left.
+            // Some of these requests need transfers and some do not. One key stays unused until all departures are complete.
             for _ in 0..cluster.rng.random_range(5..60) {
                 let (node, key) = (cluster.rng.random_range(0..4), cluster.rng.random_range(0..3));
                 cluster.submit_request(node, key, 1);
                 cluster.step();
             }
-            // A grant to the leaver is under way when it goes.
+            // A grant to the departing node is still in transit when the node leaves.
             cluster.cut_links = vec![(1, 0)];
             for _ in 0..12 {
                 cluster.submit_request(0, 4, 1);
@@ -439,7 +442,7 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         .map(|id| request_frame(&cluster, id, 1, WINDOW))
         .collect();
     let core = &mut cluster.nodes[0].replication;
-    // Each twice: what is repeated moves nothing.
+    // Deliver each frame twice. A repeated request transfers no more tokens.
     for frame in frames.iter().chain(&frames) {
         core.handle_datagram(frame, now).unwrap();
     }
@@ -453,7 +456,7 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         8
     );
     assert_eq!(core.transfer_stats().granted, 16);
-    // All of them go with the row.
+    // All grants are replicated with the row.
     cluster.elapsed += Duration::from_millis(200);
     let now = cluster.now(0);
     let core = &mut cluster.nodes[0].replication;

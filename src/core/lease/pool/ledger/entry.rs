@@ -16,7 +16,8 @@ pub(crate) struct LedgerEntry {
     pub(crate) node: OriginIndex,
     pub(crate) report: PoolReport,
     pub(crate) granted_total: u64,
-    /// The final costs, the holds and the refunds of the node that the bucket has accounted for.
+    /// The node's final (no longer held) token costs, held tokens and refunded tokens that have already been applied to the
+    /// bucket.
     pub(crate) charged_tokens: i64,
     pub(crate) held_tokens: u64,
     pub(crate) refunded: u64,
@@ -49,7 +50,8 @@ impl LedgerEntry {
     /// Replaces the report with a newer one.
     pub(crate) fn set_report(&mut self, report: &PoolReport) {
         if report.term != self.report.term || report.term == 0 {
-            // A slow node can start several terms before it reads that its costs are charged.
+            // A slow node can start several lease terms before it learns that its costs were charged. Do not charge those
+            // costs again.
             let repeats = (report.used_capacity, report.charged_tokens)
                 == (self.report.used_capacity, self.report.charged_tokens);
             let is_charged =
@@ -88,7 +90,8 @@ impl LedgerEntry {
             holds.saturating_add(ended).saturating_sub(self.held_tokens),
         );
         balance.commit_held_tokens(shape, spent);
-        // A new arbiter charges costs late. Without a reply, the node would report the same costs to the next ledger.
+        // A new arbiter can charge costs some time after the report. Reply now, or the node would report the same costs to the
+        // next ledger.
         self.needs_reply |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
         (self.charged_tokens, self.held_tokens, self.refunded) =
@@ -143,8 +146,11 @@ impl LedgerEntry {
         self.report.next_waiter_cost.min(self.unmet_demand()).max(1)
     }
 
-    /// Returns how much of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node would
-    /// return a remainder, so it gets a partial grant only for its queue, or if no recall can add to it (`is_final`).
+    /// Returns how much of `wanted` to grant out of `free` slots or tokens.
+    ///
+    /// If all waiting requests have the same cost, the grant covers whole requests. With mixed costs, the node would return the
+    /// remainder of a partial grant. It therefore gets a partial grant only if it has queued requests, or if no recall can free
+    /// more (`is_final`).
     pub(crate) fn grant_size(&self, wanted: u64, free: u64, is_final: bool) -> u64 {
         let cost = self.smallest_grant();
         if wanted <= free {
@@ -164,7 +170,8 @@ impl LedgerEntry {
         self.needs_reply = true;
     }
 
-    /// Denies `amount` of the demand, up to the report `serial`.
+    /// Denies `amount` of the node's demand. The denial applies only to requests older than the report with this `serial`
+    /// number.
     pub(crate) fn deny_demand(&mut self, amount: u64, serial: u64) {
         if amount == 0 || !self.needs_decision() {
             return;

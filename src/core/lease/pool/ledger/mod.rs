@@ -22,8 +22,10 @@ use crate::lease::window::size;
 use entry::LedgerEntry;
 use rounds::RecallRound;
 
-/// How long nodes return unused slots and tokens after a request last had to wait. A node that has not reported for this long
-/// is assumed to hold at least an implicit lease, because it may have returned to one in an undetected partition.
+/// How long a pool stays contended after a request last had to wait. During that time, nodes return unused slots and tokens.
+///
+/// A node that has not reported for this long is assumed to hold at least an implicit lease. It may have fallen back to that
+/// lease during an undetected partition.
 const CONTENTION_PERIOD: Duration = Duration::from_secs(1);
 /// Nodes with slots or holds are polled after this much silence, in case they have moved to another arbiter.
 const HOLDER_POLL_INTERVAL: Duration = Duration::from_secs(30);
@@ -61,7 +63,7 @@ pub(crate) struct ArbiterClusterView<'a> {
     pub(crate) cluster: Cluster<'a>,
     /// The nodes that do not answer, but whose requests may still hold slots.
     pub(crate) suspects: &'a [OriginIndex],
-    /// Returns the slots or holds that a node has reported to this one as its standby.
+    /// Returns the number of slots or held tokens that the given node has reported to this node as its standby arbiter.
     pub(crate) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
 }
 
@@ -104,10 +106,11 @@ impl PoolLedger {
         entry.set_report(report);
         entry.reported_at = now.monotonic;
         entry.last_spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
-        // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
+        // The replicated level can lack the last costs spent under the previous arbiter, so use the level in the node's first
+        // report. Later reports only repeat this ledger's level.
         if std::mem::take(&mut entry.is_report_stale) && self.had_other_arbiter && report.shape == self.shape
         {
-            // The previous arbiter has used the refill since then for the costs of other nodes.
+            // The previous arbiter has already spent the refill since the node's last request on the costs of other nodes.
             entry.last_spent_at = now.wall;
             let uncharged = report
                 .spent()
@@ -135,7 +138,8 @@ impl PoolLedger {
         now: Now,
         messages: &mut Messages,
     ) -> Option<Duration> {
-        // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
+        // A single lagging node is normally the previous arbiter, whose slots are known to its standby. If several nodes lag,
+        // they must be polled for their slots.
         let lagging = view.cluster.lagging_nodes;
         if !self.shape.is_bucket()
             && lagging.len() > 1
@@ -171,8 +175,8 @@ impl PoolLedger {
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
-    /// Advances a bucket to `now`, with the costs and holds of the last reports. A new arbiter first collects the levels of all
-    /// nodes, because a lower level would replace those costs.
+    /// Advances a bucket to `now`, and charges the costs and holds from the latest reports. A new arbiter delays charging until
+    /// all nodes have reported their bucket levels, because adopting a lower level would overwrite the charges.
     fn update_balance(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
         let (shape, queued) = (self.shape, self.queued_cost);
         if !self.any_usage_unknown(cluster) {
@@ -201,7 +205,8 @@ impl PoolLedger {
         }
     }
 
-    /// Returns the cost of the queued requests of other nodes that are served before the last one of `entry`.
+    /// Returns the total cost of the other nodes' queued requests that will be served before the last queued request of
+    /// `entry`.
     fn queued_cost_ahead(&self, entry: &LedgerEntry) -> u64 {
         let (mut turns, mut ahead) = (entry.queued_cost(), 0_u64);
         for other in self.waiting_nodes.iter().filter_map(|node| self.entry(*node)) {
@@ -246,8 +251,8 @@ impl PoolLedger {
         nodes.map(lease).fold(0, u64::saturating_add)
     }
 
-    /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
-    /// requests wait for.
+    /// Returns whether `node` may have usage from a previous arbiter that it has not reported yet. That usage is either
+    /// concurrency slots, or a lower bucket level. The level matters only while requests are waiting.
     fn has_unknown_usage(&self, node: OriginIndex) -> bool {
         self.had_other_arbiter
             && !(self.shape.is_bucket() && self.waiting_nodes.is_empty())
@@ -277,8 +282,8 @@ impl PoolLedger {
         }
     }
 
-    /// Serves the waiting requests from the `free` slots or tokens, round robin by node, starting with those from before the
-    /// recall round.
+    /// Grants the `free` slots or tokens to waiting requests, round robin by node. Requests that arrived before the current
+    /// recall round are served first.
     fn serve_waiting_nodes(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
@@ -322,7 +327,8 @@ impl PoolLedger {
             if !self.entries[at].needs_reply {
                 continue;
             }
-            // During a round, the queues include the requests that the recalled tokens will serve.
+            // Ignore other nodes' queues during a recall round, because they still include requests that the recalled tokens
+            // will serve.
             let ahead = self.queued_cost_ahead(&self.entries[at]) * u64::from(self.recall_round.is_none());
             let entry = &mut self.entries[at];
             let lacking = implicit.saturating_sub(entry.unused_lease());
@@ -375,7 +381,8 @@ impl PoolLedger {
         timers.into_iter().flatten().min()
     }
 
-    /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
+    /// Returns when to next poll the nodes that hold tokens or may hold slots. The ledger is kept as long as there are such
+    /// nodes.
     fn next_holder_poll(&self) -> Option<Duration> {
         let may_have_slots =
             |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_lease_closed && entry.report.term > 0;

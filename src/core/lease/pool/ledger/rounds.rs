@@ -26,7 +26,7 @@ pub(super) struct RecallRound {
 }
 
 impl PoolLedger {
-    /// Denies the requests for tokens that no recall can serve.
+    /// Denies the token requests that could not be served even if all unused leases were recalled.
     pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>) {
         if !self.shape.is_bucket() || self.waiting_nodes.is_empty() {
             return;
@@ -122,7 +122,8 @@ impl PoolLedger {
         };
         let retry_at = now + backoff(cluster.retry_interval, round.attempts);
         if now < round.retry_at {
-            // A node that has just joined ignores recalls until it knows this one, and has a long interval until it is measured.
+            // Allow the retry to move earlier. A new node ignores recalls until it knows this node, and its retry interval is
+            // long until its round-trip time is measured.
             round.retry_at = round.retry_at.min(retry_at);
             return;
         }
@@ -134,9 +135,10 @@ impl PoolLedger {
         (round.retry_at, round.attempts) = (retry_at, round.attempts + 1);
     }
 
-    /// Denies the demand that preceded the round, unless another round can still serve it.
+    /// Ends a recall round. Denies the requests that were waiting before the round began, unless another round can still serve
+    /// them.
     pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
-        // A recall can overtake a grant, whose tokens the next round returns.
+        // A recall can overtake a grant. The tokens of that grant are then returned only in the next round.
         let has_all_tokens = self.shape.is_bucket() && !self.has_unused_leases(cluster);
         let is_conclusive = (self.has_finished_recall || has_all_tokens) && !self.any_usage_unknown(cluster);
         self.has_finished_recall = true;

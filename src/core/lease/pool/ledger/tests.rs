@@ -123,7 +123,7 @@ fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_leas
             pair.pool
                 .handle_grant(&closing, LAGGING_HOLDER_SHARING, pair.now.wall);
         }
-        // Refunds on other nodes may have filled the bucket, and the arbiter no longer sends its level to this one.
+        // Refunds on other nodes may have filled the bucket, and the arbiter no longer sends the bucket level to this node.
         let asks = pair.pool.enqueue(
             (u64::MAX, SHAPE.capacity),
             None,

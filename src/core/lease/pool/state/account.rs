@@ -14,7 +14,7 @@ const LEASE_CLOSE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The holder's state of an explicit lease from the arbiter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct HeldPoolLease {
-    /// The serial number of the account's first report; zero before that.
+    /// The lease term, which is the serial number of this held lease's first report. Zero until that report is sent.
     term: u64,
     unused_lease: u64,
     granted_total: u64,
@@ -79,7 +79,8 @@ impl Pool {
         is_idle || self.is_acknowledged() && self.waiters.rule_queue_len() == self.waiters.len()
     }
 
-    /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
+    /// Returns the amount that this node may be using, or `None` if it fits the implicit lease. The amount is the leased slots
+    /// of a concurrency limit, or the bucket tokens held by running requests.
     pub(crate) fn slots_over_implicit_lease(&self, sharing: PoolSharing) -> Option<u64> {
         // A slow arbiter may also stall before it reports the tokens that it has granted to itself.
         let is_at_risk = self.has_holds || self.token_holds.pending > self.shape.unreported_tokens_max();
@@ -160,8 +161,8 @@ impl Pool {
 
     /// Returns the answer to a recall from a node that is not this node's arbiter.
     pub(crate) fn report_to_non_arbiter(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
-        // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
-        // neither granted again nor charged twice when this node changes to the recalling arbiter.
+        // This node's arbiter may never charge the tokens spent here. Report them as a lease, and exclude them from the level.
+        // If the recalling node becomes this node's arbiter, it then neither grants them again nor charges them twice.
         let (mut balance, is_bucket) = (self.balance, self.shape.is_bucket());
         balance.refill(self.shape, 0, now);
         balance.charge(self.shape, self.charged_tokens.wrapping_sub(self.spent()).min(0));
@@ -244,7 +245,8 @@ impl Pool {
         true
     }
 
-    /// Serves the waiting requests that fit. Outside the rule's queue, cheaper requests overtake one that does not fit.
+    /// Serves the waiting requests that fit the lease. Among requests that are not in the rule's queue, a cheaper request can
+    /// overtake one that does not fit.
     fn serve_fitting_waiters(&mut self, sharing: PoolSharing, now: UnixMillis) {
         self.serve_waiters(sharing, now);
         let unused = self.open_held_lease(sharing).unused_lease;
@@ -255,8 +257,9 @@ impl Pool {
         }
     }
 
-    /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to
-    /// `others`, and earlier ones for a proportional part of it, because nodes are served round robin.
+    /// Denies the queued requests that the bucket cannot serve before their deadline. `others` is the refill time that other
+    /// nodes use. Nodes are served round robin, so the last request waits for all of that time, and earlier requests for a
+    /// proportional part.
     fn deny_late_waiters(&mut self, others: Duration, now: UnixMillis) -> bool {
         let (shape, total) = (self.shape, self.waiters.total_cost());
         let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
@@ -290,7 +293,7 @@ impl Pool {
         self.cap_unused_lease(0);
     }
 
-    /// Resets the account after a change of arbiter. The grants of the previous arbiter no longer apply.
+    /// Resets the held lease after a change of arbiter. The grants of the previous arbiter no longer apply.
     pub(crate) fn reset_held_lease(&mut self) {
         if let Some(account) = &mut self.held_lease {
             *account = HeldPoolLease::new(0);

@@ -16,8 +16,8 @@ use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::window::size;
 use account::HeldPoolLease;
 
-/// How long a node denies requests based on the arbiter's last reply for a bucket. It then asks again, because other nodes may
-/// have returned tokens. It is also the minimum retry interval of reports that no decision depends on.
+/// How long a node denies requests for a bucket based on the arbiter's last reply. The node then asks again, because other
+/// nodes may have returned tokens. This duration is also the minimum retry interval for reports that no decision depends on.
 pub(crate) const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// The maximum number of requests that wait for one key: as many as a node has connections.
 const WAITERS_PER_POOL_MAX: usize = 1 << 16;
@@ -27,7 +27,8 @@ const WAITERS_PER_POOL_MAX: usize = 1 << 16;
 pub(crate) struct PoolSharing {
     /// The number of nodes that share the pool; less than two if this node decides alone.
     pub(crate) node_count: u64,
-    /// Whether implicit leases apply. False after a membership change, until the arbiter has accounted for the new ones.
+    /// Whether implicit leases apply. False after a membership change, until the arbiter has accounted for the new implicit
+    /// leases.
     pub(crate) has_implicit_leases: bool,
     pub(crate) round_trip: Duration,
 }
@@ -71,7 +72,7 @@ pub(crate) struct Pool {
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used_capacity: i64,
-    /// The part of the final costs that no longer needs to be reported to an arbiter.
+    /// The spent tokens that an arbiter no longer needs to be told about.
     pub(crate) charged_tokens: i64,
     pub(crate) token_holds: TokenHolds,
     pub(crate) last_spent_at: UnixMillis,
@@ -115,7 +116,7 @@ impl Pool {
         if self.is_authoritative {
             self.balance.resize(old, shape);
         } else {
-            // The estimate may come from a register that the arbiter has already converted.
+            // The estimated level may come from a register that the arbiter has already converted to the new parameters.
             self.balance.clear();
             self.arbiter_replied_at = None;
         }
@@ -145,7 +146,7 @@ impl Pool {
         !sharing.is_shared() || self.arbiter_replied_at.is_some_and(is_recent)
     }
 
-    /// Returns the final costs of this node.
+    /// Returns the tokens that this node has spent, excluding tokens that are only held provisionally.
     pub(crate) fn spent(&self) -> i64 {
         self.used_capacity
             .wrapping_sub(self.token_holds.pending.cast_signed())
@@ -314,7 +315,7 @@ impl Pool {
         }
     }
 
-    /// Takes `tokens` from the bucket regardless of its level, or returns final ones if negative.
+    /// Takes `tokens` from the bucket regardless of its level. A negative value refunds spent tokens.
     pub(crate) fn charge(&mut self, tokens: i64, sharing: PoolSharing) {
         self.used_capacity = self.used_capacity.wrapping_add(tokens);
         self.balance.charge(self.shape, tokens);
@@ -377,7 +378,7 @@ impl Pool {
         self.report_urgency
     }
 
-    /// Returns whether a new pool would be in the same state.
+    /// Returns whether the pool is equivalent to a new one: it has no held lease and no held tokens, and its bucket is full.
     pub(crate) fn is_idle(&self, now: UnixMillis) -> bool {
         self.held_lease.is_none() && self.token_holds.pending == 0 && self.full_at() <= now
     }
@@ -433,7 +434,7 @@ impl Pool {
         }
     }
 
-    /// Returns the slots or tokens that this node holds without an account.
+    /// Returns the slots or tokens that this node may use without an explicit lease.
     fn implicit_lease(&self, sharing: PoolSharing) -> u64 {
         if sharing.has_implicit_leases && self.balance.has_headroom(self.shape, sharing.node_count) {
             size::implicit_lease(self.shape.capacity, sharing.node_count)
@@ -442,7 +443,7 @@ impl Pool {
         }
     }
 
-    /// Returns the account, opening it with the rest of the implicit lease if necessary.
+    /// Returns the held lease. If there is none, opens one that starts with the unused part of the implicit lease.
     fn open_held_lease(&mut self, sharing: PoolSharing) -> &mut HeldPoolLease {
         if self.held_lease.is_none() {
             self.schedule_report(ReportUrgency::NextTick);

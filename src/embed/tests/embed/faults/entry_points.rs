@@ -395,7 +395,7 @@ impl RunningNode {
         .await;
     }
 
-    /// Waits until a process considers its only peer stopped, whether that has left or fallen silent.
+    /// Waits until this process considers its only peer dead, either because the peer left or because it stopped responding.
     pub(super) async fn wait_for_dead_peer(&self) {
         wait_until("the peer has stopped", DEADLINE, async || {
             let view = admin::fetch_json(self.process().admin_address, "/v1/peers").await?;

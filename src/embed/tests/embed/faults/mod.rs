@@ -135,7 +135,8 @@ async fn start_with_full_table(entry: EntryPoint) -> Scenario {
     scenario
 }
 
-/// With a limit below the number of nodes, every request needs a lease. Its wait ends before another node becomes the arbiter.
+/// Starts two nodes, and suspends the arbiter until a lease request times out. The limit is below the number of nodes, so every
+/// request needs a lease. The lease wait is short enough to expire before another node becomes the arbiter.
 async fn start_with_stalled_arbiter(entry: EntryPoint) -> Scenario {
     let impatient = |spec| NodeSpec {
         limit: 1,
@@ -204,7 +205,8 @@ async fn a_healthy_cluster_reports_nothing_and_an_orderly_shutdown_is_no_fault()
     join_all(EntryPoint::ALL.map(run)).await;
 }
 
-/// A slow answer has the same effect as a busy machine. The peer rarely starts a handshake itself, which would hide a missed one.
+/// A peer learns of a graceful shutdown even if its replies are delayed, as on a busy machine. The peer has a long gossip
+/// interval, because a handshake that it started itself would hide a missed shutdown handshake.
 #[tokio::test]
 async fn a_peer_that_answers_slowly_learns_of_an_orderly_shutdown() {
     let run = async |entry: EntryPoint| {

@@ -11,7 +11,8 @@ use super::spare::{REQUESTS, RESPONSES};
 
 /// The initial read size, which covers the headers and the body of most messages.
 const READ_BYTES_MIN: usize = 8 * 1024;
-/// The read size during a long body. A slow receiver holds two or three times as much.
+/// The read size while a long body is received. If the body's recipient is slow, two or three times this much memory stays in
+/// use.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Received bytes that have not been parsed. It holds no memory while the connection is idle.
@@ -39,7 +40,7 @@ impl ReadBuffer {
         }
     }
 
-    /// Prepares for a body of `bytes`.
+    /// Raises the read size to the maximum if the upcoming body, of `bytes` bytes, is larger than that maximum.
     pub(crate) fn prepare_for_body(&mut self, bytes: u64) {
         if bytes > READ_BYTES_MAX as u64 {
             self.read_size = READ_BYTES_MAX;
@@ -82,14 +83,16 @@ impl ReadBuffer {
             };
             self.bytes = spare.unwrap_or_default();
         }
-        // While earlier messages use the beginning of the buffer, the space after them is enough.
+        // If earlier messages still reference the start of the buffer, it cannot be reclaimed. Use the space after them,
+        // unless it is less than half the read size.
         let available = self.bytes.capacity() - self.bytes.len();
         if !self.bytes.try_reclaim(self.read_size) && available < self.read_size / 2 {
             self.bytes.reserve(self.read_size);
         }
     }
 
-    /// Gives up the empty buffer. A large one is freed, because any small message in it would keep all of it alive.
+    /// Releases the empty buffer for reuse by this thread. A large buffer is freed instead, because a small message read into
+    /// it would keep the whole allocation alive.
     fn release(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
         if bytes.capacity() == 0 || self.read_size > READ_BYTES_MIN {

@@ -1,8 +1,8 @@
 //! Buffers that the connections of a thread share, so that consecutive messages use memory that is already in the CPU cache
 //! (docs/internals/adr/0061).
 //!
-//! A connection takes a buffer when it has work, and returns it as soon as it is empty. Each kind has one spare: a connection
-//! that finds none allocates, and a returned buffer replaces the spare.
+//! A connection takes a buffer when it has work, and returns the buffer as soon as it is empty. A thread keeps one spare buffer
+//! of each kind. If the spare is taken, the connection allocates a new buffer. A returned buffer replaces the current spare.
 
 use std::cell::Cell;
 
@@ -11,9 +11,11 @@ use bytes::BytesMut;
 use super::super::parsed_head::FieldSpan;
 
 thread_local! {
-    /// The unused remainder of a buffer whose beginning may belong to requests in flight.
+    /// The thread's spare buffer for reading requests. Requests in flight may still reference the earlier part of the same
+    /// allocation.
     pub(crate) static REQUESTS: Cell<Option<BytesMut>> = const { Cell::new(None) };
-    /// Separate from requests, because most responses are released at once and the buffer can start over.
+    /// The thread's spare buffer for reading responses. It is separate from the request buffer, because most responses are
+    /// released at once, so that the whole allocation can be reused.
     pub(crate) static RESPONSES: Cell<Option<BytesMut>> = const { Cell::new(None) };
     pub(crate) static OUTPUT: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     pub(crate) static PLACES: Cell<Vec<FieldSpan>> = const { Cell::new(Vec::new()) };
@@ -27,9 +29,10 @@ pub(crate) fn take_header_buffer(bytes: usize) -> Vec<u8> {
     lines
 }
 
-/// Keeps the buffer of header lines that have been written.
+/// Stores `lines` as the thread's spare header buffer, after its contents have been written.
 pub(crate) fn recycle_header_buffer(mut lines: Vec<u8>) {
-    /// A response may hold this buffer while it waits, so an unusually large one is not passed on.
+    /// The largest buffer that is kept for reuse. A response may hold the buffer while it waits, so a larger one would waste
+    /// memory.
     const SPARE_BUFFER_BYTES_MAX: usize = 4096;
     if lines.capacity() <= SPARE_BUFFER_BYTES_MAX {
         lines.clear();

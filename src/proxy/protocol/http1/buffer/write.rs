@@ -24,7 +24,7 @@ pub(crate) struct WriteBuffer {
     written_bytes: usize,
     /// A large piece that is written without copying, after `buffer`.
     large_chunk: Bytes,
-    /// The framing bytes that are written after `large`.
+    /// The framing bytes that are written after `large_chunk`.
     large_chunk_suffix: &'static [u8],
 }
 

@@ -65,7 +65,7 @@ fn each_limit_of_a_head_holds_on_both_sides() {
             (Vec::new(), StopReason::Refused(violation))
         );
     }
-    // Without an end of the line or the head, too.
+    // The limits also apply to a line or a head that never ends.
     assert_eq!(
         scan_request_pieces(&[&[b'x'; 66]]).1,
         StopReason::Refused(Violation::TargetTooLong)
@@ -147,12 +147,13 @@ proptest! {
         let (whole, whole_stop) = scan_request_pieces(&[&bytes]);
         let (split, split_stop) = scan_request_pieces(&pieces);
         match (whole_stop, split_stop) {
-            // A body that is bad from the start takes its head along, if that is still here.
+            // If the head and an invalid body arrive together, the whole request is rejected. If they arrive separately, the
+            // head has already been accepted.
             (StopReason::Refused(a), StopReason::Broken(b)) => {
                 prop_assert_eq!(a, b);
                 prop_assert!(split.starts_with(&whole));
             }
-            // Of several faults, either may be named.
+            // If the input has several violations, either scan may report any of them.
             _ => prop_assert_eq!((whole, kind(whole_stop)), (split, kind(split_stop))),
         }
 

@@ -35,8 +35,9 @@ pub(super) fn write_request_head<B>(request: &Request<B>, omitted: &HeaderName, 
     }
 }
 
-/// Removes a response head from `unread`, and returns it with the reader for its body, or `None` if it is incomplete. `is_head`
-/// marks the response to a HEAD request. Headers that Weir does not inspect go to `lines`, if given.
+/// Removes a response head from `unread`, and returns it with the reader for its body. Returns `None` if the head is
+/// incomplete. `is_head` is true for the response to a HEAD request. Headers that Weir does not inspect are stored in `lines`,
+/// if it is given.
 ///
 /// # Errors
 /// The head is invalid or too large.
@@ -81,7 +82,7 @@ fn split_parsed_and_raw_headers(
 ) -> Result<(), Violation> {
     *lines = take_header_buffer(head.size_bytes() + ADDED_HEADERS_CAPACITY_BYTES);
     let is_split = head.partition_headers(map, lines, |name, value| match name {
-        // The client connection frames the body again.
+        // Framing headers are discarded, because the connection to the client adds its own framing.
         b"content-length" | b"transfer-encoding" if !is_bodiless => Some(HeaderDestination::Discard),
         // Any other value may name a hop-by-hop header, which must then be removed.
         b"connection" => value

@@ -65,7 +65,8 @@ impl SharedIo {
         }
     }
 
-    /// Like [`Self::poll_fill_read_buffer`], between responses. It takes no buffer while a plain connection has nothing to read.
+    /// Like [`Self::poll_fill_read_buffer`], but for the first bytes of a response. On a plaintext connection, no buffer is
+    /// acquired until there is data to read.
     pub(super) fn poll_read_response_start(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if let Some((UpstreamStream::Plain(wire), _)) = &self.stream {
             ready!(wire.socket.poll_readable(cx));

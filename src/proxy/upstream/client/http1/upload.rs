@@ -24,7 +24,7 @@ pub(super) struct Upload {
 }
 
 impl Upload {
-    /// Puts the head of `request` and its `lines` into `unsent`, with the framing that `body` needs.
+    /// Writes the head of `request` and the raw header `lines` to the write buffer, with the framing headers that `body` needs.
     pub(super) fn begin_request<B>(
         request: &Request<B>,
         lines: &[u8],

@@ -22,7 +22,8 @@ use crate::protocol::http2::{
 use crate::upstream::client::connection_count::ConnectionCountGuard;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
-/// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
+/// The receive window of a stream, which allows 256 MB/s at a round-trip time of 0.5 ms. Weir buffers up to this many bytes for
+/// a slow client.
 const STREAM_RECV_WINDOW_BYTES: u32 = 128 << 10;
 /// The receive window of a connection. It covers all streams, so that slow clients cannot block the others.
 const CONNECTION_RECV_WINDOW_BYTES: u32 = STREAM_RECV_WINDOW_BYTES * STREAMS_MAX as u32;
@@ -30,8 +31,8 @@ const CONNECTION_RECV_WINDOW_BYTES: u32 = STREAM_RECV_WINDOW_BYTES * STREAMS_MAX
 /// A server that has not raised the stream limit within this time is assumed to allow one stream.
 const SETTINGS_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Silence after which a PING checks the connection. gRPC servers close connections that send them more often
-/// (`too_many_pings`).
+/// The time without data from the server after which a PING checks the connection. gRPC servers close connections that ping
+/// more often (`too_many_pings`).
 const PING_INTERVAL: Duration = Duration::from_secs(300);
 /// The time to wait for a reply to a PING. Any usable path answers sooner, even after a few lost packets.
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -107,7 +108,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
                         shared.end_settings_wait(&guard.queue);
                     }
                 }
-                // A connection that only finishes its streams must not prevent its replacement.
+                // A draining connection no longer counts toward the connection limit, so that a replacement can be opened.
                 _ => guard = None,
             }
             polled
@@ -132,7 +133,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
 }
 
 impl Keepalive {
-    /// Ready when the server has been silent through a PING and its timeout.
+    /// Returns `Ready` when the server has sent nothing within the timeout after a PING.
     fn poll_ping_timeout(&mut self, has_read: bool, cx: &mut Context<'_>) -> Poll<()> {
         if has_read {
             self.last_read_at = Instant::now();

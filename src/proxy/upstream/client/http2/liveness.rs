@@ -1,5 +1,5 @@
-//! Measures how long an HTTP/2 server has been silent since a request. Its connection may be dead, and would lose every
-//! further request.
+//! Measures how long an HTTP/2 server has sent nothing since a request. A long silence may mean that the connection is dead,
+//! and that further requests on it would be lost.
 
 use std::cell::Cell;
 use std::io;

@@ -72,7 +72,8 @@ impl RequestSender {
         }
         let (head, body) = request.into_parts();
         let is_empty = body.is_end_stream();
-        // A clone has no stream waiting to open, so h2 queues this one if the server has lowered its limit.
+        // A fresh clone of the sender has no pending stream. h2 therefore queues the new stream if the server has lowered its
+        // stream limit.
         let mut requests = self.h2_sender.clone();
         let opened = requests.send_request(Request::from_parts(head, ()), is_empty);
         let (response, stream) = opened.map_err(to_send_error)?;

@@ -17,8 +17,9 @@ use crate::upstream::client::http2::liveness::ServerSilenceTimer;
 use crate::upstream::client::message::SendResult;
 use crate::upstream::client::pending_queue::PendingQueue;
 
-/// The maximum number of requests on one HTTP/2 connection, if the server allows as many: the minimum that RFC 9113 §6.5.2
-/// recommends. More would compete for one window, and one processor of the server.
+/// The maximum number of concurrent requests on one HTTP/2 connection, unless the server allows fewer. RFC 9113 §6.5.2
+/// recommends that servers allow at least this many. More streams would compete for one flow control window and one CPU of the
+/// server.
 pub(crate) const STREAMS_MAX: usize = 100;
 
 pub(crate) fn is_past(until: Option<Instant>) -> bool {
@@ -77,7 +78,7 @@ impl Http2Connection {
         self.sender.is_closed() || self.active_streams.get() == 0 && self.is_closing()
     }
 
-    /// Records that the server allows this many streams, and wakes `pending` if that is new.
+    /// Records the number of streams that the server allows. Wakes the requests in `pending` if the number has changed.
     pub(super) fn set_streams_max(&self, streams: usize, pending: &PendingQueue) {
         let previous = self.streams_max.replace(streams.min(STREAMS_MAX));
         if self.streams_max.get() != previous {

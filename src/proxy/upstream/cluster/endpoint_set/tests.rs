@@ -38,7 +38,7 @@ fn a_name_becomes_as_many_endpoints_as_it_has_addresses_and_those_that_stay_keep
     let now = Instant::now();
     assert_eq!(endpoint_statuses(&endpoints).len(), 1);
     assert!(endpoints.set_addresses(0, &parse_addresses(&["10.0.0.2", "10.0.0.1"]), now));
-    // Rotated: the same.
+    // The same addresses in a different order are not a change.
     assert!(!endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2", "10.0.0.1"]), now));
     let second = nth_endpoint(&endpoints, 1);
     assert!(endpoints.eject(&second, now));
@@ -50,7 +50,7 @@ fn a_name_becomes_as_many_endpoints_as_it_has_addresses_and_those_that_stay_keep
     ];
     assert_eq!(endpoint_statuses(&endpoints), expected);
     assert!(Arc::ptr_eq(&second, &nth_endpoint(&endpoints, 0)));
-    // A name server that fails takes nothing away.
+    // A failed lookup removes no addresses.
     assert!(!endpoints.record_lookup_failure(0));
     assert_eq!(endpoint_statuses(&endpoints), expected);
 }
@@ -116,7 +116,7 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     );
     assert_eq!(at(10 * SECOND).values, [10, 20]);
     assert_eq!((at(slow).values, at(slow).valid_until), (vec![20, 20], None));
-    // So does an address that joins later.
+    // An address that is added later also gets a slow start.
     endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2"]), back + slow);
     assert_eq!(
         endpoints.snapshot().weights(slow, back + slow).values,
@@ -143,7 +143,7 @@ fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
     assert_eq!(weights(&endpoints), [20, 20, 0]);
     assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
     assert_eq!(weights(&endpoints), [0, 20, 0]);
-    // Beyond `share_max`.
+    // This ejection exceeds `share_max`, but is allowed because there is a standby.
     assert!(endpoints.eject(&nth_endpoint(&endpoints, 1), now));
     assert_eq!(weights(&endpoints), [0, 0, 20]);
     assert!(
