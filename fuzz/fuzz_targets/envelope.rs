@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use weir_cluster::crypto::keyring::Keyring;
-use weir_cluster::crypto::seal::{DecryptError, DatagramCipher};
+use weir_cluster::crypto::seal::{DatagramCipher, DecryptError};
 
 /// 32 bytes of 7, then 32 bytes of 8: the second only opens.
 const RING: &str =

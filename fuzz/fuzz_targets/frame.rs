@@ -3,8 +3,8 @@
 
 use libfuzzer_sys::fuzz_target;
 use weir_core::gossip::codec::{
-    Body, COUNT_MAX, Delta, Frame, GRANTS_PER_ROW_MAX, Transfer, TransferKind, decode, decode_confirmations, encode,
-    encode_confirmations, is_confirmation_frame,
+    Body, COUNT_MAX, Delta, Frame, GRANTS_PER_ROW_MAX, Transfer, TransferKind, decode, decode_confirmations,
+    encode, encode_confirmations, is_confirmation_frame,
 };
 
 fuzz_target!(|bytes: &[u8]| {

@@ -170,7 +170,7 @@ impl<'a> Input<'a> {
     fn response(&mut self, is_head: bool) -> Result<Message, NoMessage> {
         let mut scanner = HeadScanner::for_responses();
         loop {
-            let Some(head) = scanner.take(&mut self.unread, &LIMITS)? else {
+            let Some(head) = scanner.take_head(&mut self.unread, &LIMITS)? else {
                 self.fill()?;
                 continue;
             };

@@ -11,7 +11,7 @@ use weir_core::decide::{Charge, Limiter, WaitLimits};
 use weir_core::gossip::codec::FRAME_VERSION_LEASES;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::{Hits, KeyHash, Now, Rule, GossipSendThresholds, SyncMode, UnixMillis};
+use weir_core::{GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode, UnixMillis};
 
 const NAMES: [u8; 3] = *b"abc";
 /// The start 0 and the length 1,000 as variable-length integers.

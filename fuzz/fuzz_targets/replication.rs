@@ -22,7 +22,7 @@ use weir_core::bounded::{Membership, ShareTable};
 use weir_core::decide::{Charge, Limiter};
 use weir_core::gossip::{Replication, ReplicationConfig, codec};
 use weir_core::table::RowRef;
-use weir_core::{CountBy, Hits, Now, Rule, GossipSendThresholds, SyncMode, UnixMillis};
+use weir_core::{CountBy, GossipSendThresholds, Hits, Now, Rule, SyncMode, UnixMillis};
 use weir_fuzz::{Counting, live_bytes};
 
 #[global_allocator]

@@ -8,8 +8,8 @@ mod reference;
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
 use weir_proxy::usage::{
-    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageField, UsageEventFilter,
-    UsageScanner,
+    BodyPosition, LlmRequest, LlmRequestError, ModelRun, ObservedUsage, ShortText, UsageEventFilter,
+    UsageField, UsageScanner,
 };
 
 #[global_allocator]

@@ -1,4 +1,4 @@
-//! The counter key of a rule: `by`, `missing`, `ipv4_prefix_len` and `ipv6_prefix_len`.
+//! The counter key of a rule: `by`, `missing`, `ipv4_prefix` and `ipv6_prefix`.
 
 use weir_rules::{CountBy, MissingKeyPolicy};
 
