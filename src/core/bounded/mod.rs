@@ -24,10 +24,9 @@ pub(crate) mod share_source;
 mod tokens;
 pub(crate) mod transfer;
 
-pub use escrow::MemberInfo;
 pub use escrow::{
     AnnouncedMode, Escrow, EscrowChanges, EscrowStats, EscrowStatus, ForgetError, HandoffStatus, LogProgress,
-    PeriodStatus, row_retention,
+    MemberInfo, PeriodStatus, row_retention,
 };
 pub use handoff::{Handoff, HandoffEntry, HandoffError, HandoffRecord, HandoffState, choose_successor};
 pub use ineligibility::NoShareReason;

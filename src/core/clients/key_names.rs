@@ -59,9 +59,8 @@ impl KeyNames {
             table.names.remove(&oldest);
         }
         table.eviction_order.push_back(key);
-        table
-            .names
-            .insert(key, identity.printable(bytes_max).into_boxed_str());
+        let name = identity.printable(bytes_max).into_boxed_str();
+        table.names.insert(key, name);
     }
 
     /// Returns the keys for which [`KeyNames::name`] is `name`. There can be several, from different rules or truncated names.

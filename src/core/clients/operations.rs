@@ -58,9 +58,8 @@ impl<'l> Clients<'l> {
     /// Like [`Limiter::set_rules`], but also replaces the [`RuleProperties`] of all rules in the same step.
     pub fn set_rules(self, rules: Vec<Rule>, traits: PropertiesByRule, from: UnixMillis) {
         let is_tracked = |traits: &RuleProperties| traits.reports_usage || traits.replicates_client_tier;
-        self.store()
-            .has_client_tracking_rules
-            .store(traits.values().any(is_tracked), Relaxed);
+        let tracks_any = traits.values().any(is_tracked);
+        self.store().has_client_tracking_rules.store(tracks_any, Relaxed);
         let client_rules = ClientRules::new(&rules, traits);
         self.limiter.update_rule_table(|source, table| {
             let (rules, starts) = source.replace_configured_rules(rules, from);
@@ -92,10 +91,8 @@ impl<'l> Clients<'l> {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
         let is_over = |time: UnixMillis| time.plus(OVERRIDE_LOOKUP_GRACE) <= now;
-        store
-            .bans
-            .overridden_rules
-            .remove_idle_families(|_, last_used| is_over(last_used));
+        let bans = &store.bans.overridden_rules;
+        bans.remove_idle_families(|_, last_used| is_over(last_used));
         let limits = &store.limits.overridden_rules;
         limits.remove_idle_families(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
         self.refresh_override_lookups();
@@ -106,9 +103,8 @@ impl<'l> Clients<'l> {
     fn counters_expire_at(self, family: RuleId, time: UnixMillis) -> UnixMillis {
         let (table, counters) = (self.limiter.table(), self.limiter.counters());
         let is_member = |index: &usize| {
-            table
-                .client_settings(*index)
-                .is_some_and(|it| it.family_id == family)
+            let settings = table.client_settings(*index);
+            settings.is_some_and(|it| it.family_id == family)
         };
         let end_of = |index: usize| {
             let windows = table.windows(index).iter();
@@ -122,11 +118,9 @@ impl<'l> Clients<'l> {
     }
 
     fn client_rules(self, rules: ClientRules) -> Arc<ClientRules> {
-        let with_limits = self.store().limits.overridden_rules.in_use();
-        let with_bans = self.store().bans.overridden_rules.in_use();
         Arc::new(ClientRules {
-            families_with_limit_overrides: with_limits,
-            families_with_bans: with_bans,
+            families_with_limit_overrides: self.store().limits.overridden_rules.in_use(),
+            families_with_bans: self.store().bans.overridden_rules.in_use(),
             ..rules
         })
     }
@@ -188,11 +182,8 @@ impl<'l> Clients<'l> {
     /// Returns whether `key` has any usage or an automatic ban under the rule at `index`.
     #[must_use]
     pub fn has_usage(self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
-        let charge = Charge {
-            rule: index,
-            key,
-            hits: Hits::ONE,
-        };
+        let (rule, hits) = (index, Hits::ONE);
+        let charge = Charge { rule, key, hits };
         let states = self.limiter.peek(&[charge], now).windows;
         states.iter().any(|state| state.remaining < state.limit)
             || self.limiter.banned_until(index, key, now).is_some()
@@ -248,13 +239,8 @@ impl<'l> Clients<'l> {
 
     /// Returns the number of active overrides. Those of removed rules do not count.
     fn count_active(self, kind: OverrideKind, now: UnixMillis) -> usize {
-        let (configured, mut count) = (
-            self.store()
-                .overrides(kind)
-                .overridden_rules
-                .configured_families(),
-            0,
-        );
+        let overridden_rules = &self.store().overrides(kind).overridden_rules;
+        let (configured, mut count) = (overridden_rules.configured_families(), 0);
         self.for_each(kind, now, |it| {
             count += usize::from(configured.contains(&it.client.rule_family()));
         });
@@ -288,9 +274,8 @@ impl<'l> Clients<'l> {
         }
         let mut names = std::collections::BTreeSet::new();
         self.for_each(OverrideKind::Limits, now, |it| {
-            let tiers = families
-                .get(&it.client.rule_family())
-                .map_or(&[][..], Vec::as_slice);
+            let family = families.get(&it.client.rule_family());
+            let tiers = family.map_or(&[][..], Vec::as_slice);
             let is_enforced =
                 |limit: &WindowLimit| tiers.iter().any(|tier| self.is_limit_enforced(tier, *limit));
             if !it.limits.0.iter().all(is_enforced) {
@@ -331,10 +316,8 @@ impl<'l> Clients<'l> {
             return;
         };
         let ends = table.windows(index).iter().map(|it| {
-            let window = it
-                .cached_window_at(now)
-                .map_or_else(|| it.period.window_at(now), |(window, _)| window);
-            window.end
+            let cached_window = it.cached_window_at(now).map(|(window, _)| window);
+            cached_window.unwrap_or_else(|| it.period.window_at(now)).end
         });
         let ends = ends.chain(table.meter(index).map(|meter| meter.reportable_until(now)));
         let expires = ends.fold(now.plus(REPLICATE_NAME_AFTER), UnixMillis::max);
@@ -346,9 +329,8 @@ impl<'l> Clients<'l> {
     /// Replicates the name of the client that `decision` denied, if it will stay limited for at least a minute.
     #[cold]
     pub fn replicate_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
-        let denied = decision
-            .denier()
-            .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
+        let denier = decision.denier();
+        let denied = denier.and_then(|state| charges.iter().find(|it| it.rule == state.rule));
         let Some(&charge) = denied.filter(|_| self.store().profiles.len() < DENIED_CLIENT_NAMES_MAX) else {
             return;
         };
@@ -361,11 +343,8 @@ impl<'l> Clients<'l> {
             return;
         }
         let peeked = self.limiter.peek(&[charge], now);
-        let wait = peeked.denier().map(|state| state.reset_seconds);
-        if let Some(wait) = wait
-            .map(Duration::from_secs)
-            .filter(|wait| *wait >= REPLICATE_NAME_AFTER)
-        {
+        let wait = peeked.denier().map(|it| Duration::from_secs(it.reset_seconds));
+        if let Some(wait) = wait.filter(|wait| *wait >= REPLICATE_NAME_AFTER) {
             self.replicate_name(&table, index, key, now.plus(wait), now);
         }
     }
@@ -438,17 +417,14 @@ impl<'l> Clients<'l> {
         let table = self.limiter.table();
         let entry = table.client_settings(index).filter(|entry| entry.is_tracked())?;
         let client = ClientId::new(entry.family_id, key);
-        self.store()
-            .profiles
-            .get(client, |profile| profile.tier.tier_at(time))
+        self.store().profiles.get(client, |it| it.tier.tier_at(time))
     }
 
     /// Returns the replicated name of `key`, which is never a credential.
     #[must_use]
     pub fn replicated_name(self, key: KeyHash) -> Option<String> {
-        let (store, named) = (self.store(), |name: &String| {
-            (!name.is_empty()).then(|| name.clone())
-        });
+        let store = self.store();
+        let named = |name: &String| (!name.is_empty()).then(|| name.clone());
         (store.profiles.find_by_key(key, |it| named(&it.name)))
             .or_else(|| store.limits.find_by_key(key, |it| named(&it.name)))
             .or_else(|| store.bans.find_by_key(key, |it| named(&it.name)))
@@ -470,11 +446,10 @@ impl<'l> Clients<'l> {
                 keys.push(client.key());
             }
         };
-        self.store().bans.for_each_active(|it| visit(it.client, &it.name));
-        self.store()
-            .limits
-            .for_each_active(|it| visit(it.client, &it.name));
-        self.store().profiles.for_each(|it| visit(it.client, &it.name));
+        let store = self.store();
+        store.bans.for_each_active(|it| visit(it.client, &it.name));
+        store.limits.for_each_active(|it| visit(it.client, &it.name));
+        store.profiles.for_each(|it| visit(it.client, &it.name));
         keys
     }
 

@@ -36,11 +36,8 @@ impl OverriddenRules {
 
     /// Counts a record that has become active.
     pub(super) fn record_activated(&self, family: RuleId) {
-        self.lock_families()
-            .with_overrides
-            .entry(family)
-            .or_default()
-            .active_override_count += 1;
+        let in_use = &mut self.lock_families().with_overrides;
+        in_use.entry(family).or_default().active_override_count += 1;
     }
 
     /// Updates the statistics of `family` for an override that has ended. `was_active` is true if

@@ -86,9 +86,8 @@ pub struct KeyLoad {
 /// credential.
 #[must_use]
 pub fn hash_search_term(text: &str) -> u128 {
-    SipHasher24::new_with_key(b"weir name search")
-        .hash(text.as_bytes())
-        .as_u128()
+    let hasher = SipHasher24::new_with_key(b"weir name search");
+    hasher.hash(text.as_bytes()).as_u128()
 }
 
 impl SurveyQuery {
@@ -101,9 +100,8 @@ impl SurveyQuery {
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let is_wanted = |text: &str| self.search_term_hashes.contains(&hash_search_term(text));
-        let mut parts = name
-            .split(KEY_PART_SEPARATOR)
-            .flat_map(|part| part.split(", credential "));
+        let key_parts = name.split(KEY_PART_SEPARATOR);
+        let mut parts = key_parts.flat_map(|part| part.split(", credential "));
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
@@ -155,9 +153,8 @@ fn encode(value: &impl Encode) -> Vec<u8> {
 
 fn decode<T: Decode<()>>(bytes: &[u8]) -> Option<T> {
     let config = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
-    bincode::decode_from_slice(bytes, config)
-        .ok()
-        .map(|(value, _)| value)
+    let (value, _) = bincode::decode_from_slice(bytes, config).ok()?;
+    Some(value)
 }
 
 impl Clients<'_> {

@@ -103,12 +103,8 @@ impl Record for Override {
 
     fn merge(&mut self, other: Self) -> bool {
         let rank = |it: &Self| {
-            (
-                it.written_at_millis,
-                it.expires_at_millis,
-                it.limits.to_strings(),
-                it.name.clone(),
-            )
+            let times = (it.written_at_millis, it.expires_at_millis);
+            (times, it.limits.to_strings(), it.name.clone())
         };
         let is_newer = rank(&other) > rank(self);
         if is_newer {

@@ -50,10 +50,8 @@ impl ClientRules {
     }
 
     pub(crate) fn properties_of(&self, rule: &Rule) -> RuleProperties {
-        self.properties_by_rule
-            .get(&rule.name)
-            .copied()
-            .unwrap_or_default()
+        let properties = self.properties_by_rule.get(&rule.name);
+        properties.copied().unwrap_or_default()
     }
 }
 

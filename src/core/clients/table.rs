@@ -198,25 +198,21 @@ impl<R: Record> RecordTable<R> {
     /// last, because the rule may still be added.
     fn oldest_of_unknown_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
         let configured = R::IS_OVERRIDE.then(|| self.overridden_rules.configured_families())?;
-        let orphans = shard
-            .iter()
-            .filter(|(client, _)| !configured.contains(&client.rule_family()));
-        orphans
-            .min_by_key(|(_, entry)| entry.version)
-            .map(|(client, _)| *client)
+        let is_orphan = |client: &ClientId| !configured.contains(&client.rule_family());
+        let orphans = shard.iter().filter(|(client, _)| is_orphan(client));
+        Some(*orphans.min_by_key(|(_, entry)| entry.version)?.0)
     }
 
     /// Updates [`StoredRecord::is_active`] and the override counts of the record's rule family. If the record has ended,
     /// `last_used` is recorded as the last time at which it applied.
     fn update_active_flag(&self, entry: &mut StoredRecord<R>, last_used: UnixMillis, now: UnixMillis) {
         let (family, is_active) = (entry.record.client().rule_family(), entry.record.ends_at() > now);
+        let rules = &self.overridden_rules;
         match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
             _ if !R::IS_OVERRIDE => {}
             (true, true) => {}
-            (false, true) => self.overridden_rules.record_activated(family),
-            (was_active, false) => self
-                .overridden_rules
-                .record_override_ended(family, was_active, last_used),
+            (false, true) => rules.record_activated(family),
+            (was_active, false) => rules.record_override_ended(family, was_active, last_used),
         }
     }
 

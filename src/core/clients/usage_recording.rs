@@ -87,11 +87,8 @@ impl Clients<'_> {
             };
             profiles.merge(profile, LOCAL_SOURCE_ID, now);
         };
-        let policy = || {
-            it.limit_schedule
-                .as_ref()
-                .map(|schedule| schedule.policy_at(window.start))
-        };
+        let schedule = it.limit_schedule.as_ref();
+        let policy = || schedule.map(|schedule| schedule.policy_at(window.start));
         let info = |own: Option<u64>| MeterTierAndLimit {
             tier: meter.tier,
             limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
@@ -99,28 +96,16 @@ impl Clients<'_> {
         if it.metadata_valid_until.load(Relaxed) != window.end.0 {
             it.metadata_valid_until.store(window.end.0, Relaxed);
             write(label_key(family, meter.tier), meter.rule_name.clone(), info(None));
-            write(
-                label_key(family, it.counter_id),
-                it.period.to_string(),
-                info(None),
-            );
+            let period_label_key = label_key(family, it.counter_id);
+            write(period_label_key, it.period.to_string(), info(None));
             if !it.uses_parent_rows {
-                write(
-                    meter_record_id(family, row.rule, window, KeyHash(0)),
-                    String::new(),
-                    info(None),
-                );
+                let default_record = meter_record_id(family, row.rule, window, KeyHash(0));
+                write(default_record, String::new(), info(None));
             }
         }
-        if it
-            .limit_schedule
-            .as_ref()
-            .is_some_and(|schedule| schedule.has_per_key_limits)
-        {
-            let (client, last) = (
-                ClientId::new(family, row.key),
-                window.end.minus(Duration::from_millis(1)),
-            );
+        if schedule.is_some_and(|schedule| schedule.has_per_key_limits) {
+            let client = ClientId::new(family, row.key);
+            let last = window.end.minus(Duration::from_millis(1));
             let own = self.store().window_limit(client, it.period, last);
             let own = own.filter(|_| policy().is_some_and(|policy| policy.mode != SyncMode::Bounded));
             let record = meter_record_id(family, row.rule, window, row.key);
@@ -150,10 +135,8 @@ impl Clients<'_> {
     /// Returns the recorded tier name or meter period for `id` in the rule `family`.
     #[must_use]
     pub fn tier_or_period_label(self, family: RuleId, id: RuleId) -> Option<String> {
-        let name = self
-            .store()
-            .profiles
-            .get(label_key(family, id), |it| it.name.clone());
+        let profiles = &self.store().profiles;
+        let name = profiles.get(label_key(family, id), |it| it.name.clone());
         name.filter(|name| !name.is_empty())
     }
 
@@ -178,8 +161,6 @@ fn label_key(family: RuleId, id: RuleId) -> ClientId {
 
 /// Returns the ID under which a [`MeterTierAndLimit`] is stored. A `key` of zero identifies the default record for all clients.
 fn meter_record_id(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
-    ClientId::new(
-        family,
-        KeyHash(key.0 ^ (u128::from(meter.0) << 64 | u128::from(window.start.0))),
-    )
+    let meter_and_window = u128::from(meter.0) << 64 | u128::from(window.start.0);
+    ClientId::new(family, KeyHash(key.0 ^ meter_and_window))
 }

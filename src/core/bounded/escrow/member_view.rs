@@ -167,10 +167,8 @@ impl MemberTable {
     /// Falls back to new members, because a rolling update can replace all other nodes within one window.
     pub(super) fn choose_successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
         let among = |active| {
-            let candidates = self
-                .all()
-                .filter(|info| self.is_successor_candidate(info, active));
-            let candidates = candidates.map(|info| &info.replica);
+            let is_candidate = |info: &&MemberInfo| self.is_successor_candidate(info, active);
+            let candidates = self.all().filter(is_candidate).map(|info| &info.replica);
             choose_successor(&self.me, candidates.filter(|replica| Some(*replica) != except))
         };
         among(true).or_else(|| among(false)).cloned()

@@ -475,9 +475,8 @@ impl Escrow {
             match self.handoff.execute(&info.replica, record, |log| logs.held(log)) {
                 Ok(true) => {
                     let entries = record.will.iter().flat_map(|handoff| &handoff.estate);
-                    outcome
-                        .inherited
-                        .extend(entries.map(|entry| entry.replica.clone()));
+                    let replicas = entries.map(|entry| entry.replica.clone());
+                    outcome.inherited.extend(replicas);
                 }
                 Err(HandoffError::Incomplete { .. }) => self.is_handoff_pending = true,
                 // The other errors are permanent, so they need no retry.

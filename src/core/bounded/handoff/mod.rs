@@ -306,11 +306,8 @@ impl HandoffState {
         let memberships = self.memberships().map(Arc::as_ref).chain(taken);
         let shares = memberships.map(|membership| membership.share(limit, key, window));
         let grants = self.inherited().chain([&self.me]).map(received);
-        token_allowance(
-            shares.fold(0, u64::saturating_add),
-            grants,
-            self.inherited().map(consumed),
-        )
+        let share_total = shares.fold(0, u64::saturating_add);
+        token_allowance(share_total, grants, self.inherited().map(consumed))
     }
 
     /// Drops the inherited shares of expired windows. Then drops the predecessors that have neither shares nor rows left.
@@ -330,9 +327,8 @@ impl HandoffState {
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         let before = self.local_record.executed.len();
         let inherited = &self.inherited_shares;
-        self.local_record
-            .executed
-            .retain(|leaver| known(leaver) || inherited.contains_key(leaver));
+        let is_needed = |leaver: &ReplicaId| known(leaver) || inherited.contains_key(leaver);
+        self.local_record.executed.retain(is_needed);
         self.local_record.version += u64::from(self.local_record.executed.len() != before);
     }
 
@@ -395,9 +391,8 @@ pub fn choose_successor<'a>(
     leaver: &ReplicaId,
     candidates: impl IntoIterator<Item = &'a ReplicaId>,
 ) -> Option<&'a ReplicaId> {
-    let others = candidates
-        .into_iter()
-        .filter(|candidate| candidate.node != leaver.node);
+    let is_on_other_node = |candidate: &&ReplicaId| candidate.node != leaver.node;
+    let others = candidates.into_iter().filter(is_on_other_node);
     others.max_by_key(|candidate| (rendezvous_hash(leaver, candidate), *candidate))
 }
 

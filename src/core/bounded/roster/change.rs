@@ -1,7 +1,6 @@
 //! Changes to a roster: joins, departures, and the retention of departed members.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
@@ -35,9 +34,8 @@ impl Roster {
         if self.local_record.members.len() >= RosterRecord::ENTRIES_MAX {
             self.full = true;
         } else {
-            self.local_record
-                .members
-                .insert(replica.clone(), self.latest_time);
+            let listed_at = self.latest_time;
+            self.local_record.members.insert(replica.clone(), listed_at);
         }
     }
 
@@ -83,11 +81,7 @@ impl Roster {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
             *generation = replica.generation.max(*generation);
         }
-        let skew = if self.rules.get().wait_skew_after_boot {
-            self.config.skew
-        } else {
-            Duration::ZERO
-        };
+        let skew = self.skew_after_boot();
         let superseded = known().filter_map(|replica| {
             let successor = *newest.get(&replica.node)?;
             let until = boot_time(successor).plus(skew);
@@ -116,9 +110,7 @@ impl Roster {
             .collect();
         let clock = self.latest_time;
         self.update_local_record(clock, |roster| {
-            forgotten
-                .iter()
-                .for_each(|replica| roster.remove_departed(replica));
+            forgotten.iter().for_each(|id| roster.remove_departed(id));
         });
     }
 

@@ -305,18 +305,15 @@ impl Roster {
         let present = self.local_record.members.iter();
         let present = present.map(|(id, from)| (id, *from, None));
         present.chain(departed).map(|(id, from, departed_until)| {
-            let record = self.peer_records.get(id);
+            let local_record = (*id == self.me).then_some(&self.local_record);
+            let record = local_record.or_else(|| self.peer_records.get(id));
             MemberStatus {
                 replica: id.clone(),
                 from,
                 departed_until,
                 dead_since: self.dead_members.get(id).copied(),
                 lists_me: *id == self.me || record.is_some_and(|r| r.members.contains_key(&self.me)),
-                active: if *id == self.me {
-                    self.local_record.active
-                } else {
-                    record.is_some_and(|r| r.active)
-                },
+                active: record.is_some_and(|r| r.active),
             }
         })
     }

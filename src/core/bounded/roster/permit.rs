@@ -35,16 +35,20 @@ impl Roster {
     /// Checks that the window starts after this replica's start time plus the maximum clock skew. Replicas that stopped before
     /// this replica started cannot have spent tokens in such a window.
     pub(super) fn check_booted_before_window(&self, start: UnixMillis) -> Result<(), NoShareReason> {
-        let skew = if self.rules.get().wait_skew_after_boot {
-            self.config.skew
-        } else {
-            Duration::ZERO
-        };
-        let after = boot_time(self.me.generation).plus(skew);
+        let after = boot_time(self.me.generation).plus(self.skew_after_boot());
         if start > after {
             Ok(())
         } else {
             Err(NoShareReason::BootSkew { after })
+        }
+    }
+
+    /// Returns the margin for clock skew that is added to a boot time.
+    pub(super) fn skew_after_boot(&self) -> Duration {
+        if self.rules.get().wait_skew_after_boot {
+            self.config.skew
+        } else {
+            Duration::ZERO
         }
     }
 
@@ -58,25 +62,16 @@ impl Roster {
         for member in members.iter().copied().filter(|member| **member != self.me) {
             let since = self.dead_members.get(member).copied();
             let Some(record) = self.peer_records.get(member) else {
-                return Err(NoShareReason::Missing {
-                    member: member.clone(),
-                    since,
-                });
+                let member = member.clone();
+                return Err(NoShareReason::Missing { member, since });
             };
-            match record.members.get(&self.me) {
-                None => {
-                    return Err(NoShareReason::Unlisted {
-                        member: member.clone(),
-                        since,
-                    });
-                }
-                Some(from) if *from >= start && self.rules.get().require_listing_before_window => {
-                    return Err(NoShareReason::ListedLate {
-                        member: member.clone(),
-                        from: *from,
-                    });
-                }
-                Some(_) => {}
+            let Some(&from) = record.members.get(&self.me) else {
+                let member = member.clone();
+                return Err(NoShareReason::Unlisted { member, since });
+            };
+            if from >= start && self.rules.get().require_listing_before_window {
+                let member = member.clone();
+                return Err(NoShareReason::ListedLate { member, from });
             }
         }
         Ok(())

@@ -101,9 +101,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns the total that may be consumed: `share` plus all received grants.
     #[must_use]
     pub fn allowance(&self, share: u64) -> u64 {
-        self.received_by_peer
-            .iter()
-            .fold(share, |sum, (_, hits)| sum.saturating_add(*hits))
+        let received = self.received_by_peer.iter().map(|(_, hits)| *hits);
+        received.fold(share, u64::saturating_add)
     }
 
     /// Returns the grants to publish with the row, as recipient and cumulative tokens. The amounts only increase.
@@ -114,18 +113,15 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns the part of `consumed` that this replica admitted rather than granted to peers.
     #[must_use]
     pub fn admitted(&self, consumed: u64) -> u64 {
-        self.granted_by_peer
-            .iter()
-            .fold(consumed, |rest, (_, hits)| rest.saturating_sub(*hits))
+        let granted = self.granted_by_peer.iter().map(|(_, hits)| *hits);
+        granted.fold(consumed, u64::saturating_sub)
     }
 
     /// Returns the tokens that this replica has granted to `recipient`.
     #[must_use]
     pub fn granted_to(&self, recipient: P) -> u64 {
-        let mut granted = self.granted_by_peer.iter();
-        granted
-            .find(|(other, _)| *other == recipient)
-            .map_or(0, |(_, hits)| *hits)
+        let grant = self.granted_by_peer.iter().find(|(peer, _)| *peer == recipient);
+        grant.map_or(0, |(_, hits)| *hits)
     }
 
     /// Records a retroactive grant of `hits` tokens to `recipient`. The recipient spent these tokens before this replica became
@@ -262,9 +258,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// then be denied at once.
     pub fn is_exhausted(&self, live: impl IntoIterator<Item = P>) -> bool {
         let empty = |peer: P| {
-            self.open_requests
-                .iter()
-                .any(|(other, state)| *other == peer && state.is_peer_out_of_tokens)
+            let mut requests = self.open_requests.iter();
+            requests.any(|(other, state)| *other == peer && state.is_peer_out_of_tokens)
         };
         live.into_iter().all(empty)
     }
@@ -281,9 +276,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let timeout = if state.is_peer_out_of_tokens {
             EMPTY_PEER_RETRY_DELAY
         } else {
-            RETRY_DELAY_MIN
-                .saturating_mul(1 << state.attempts.min(4))
-                .min(RETRY_DELAY_MAX)
+            let backoff = RETRY_DELAY_MIN.saturating_mul(1 << state.attempts.min(4));
+            backoff.min(RETRY_DELAY_MAX)
         };
         state.retry_at = Some(now.saturating_add(timeout));
         state.attempts = state.attempts.saturating_add(1);

@@ -63,12 +63,8 @@ impl TokenTransfers {
             counters: context.counters,
             row,
         };
-        let reply = transfers.handle_request(
-            (requester.id_hash(), request),
-            has_priority,
-            waiting,
-            &mut account,
-        );
+        let peer_request = (requester.id_hash(), request);
+        let reply = transfers.handle_request(peer_request, has_priority, waiting, &mut account);
         if reply.granted > before {
             self.stats.granted += reply.granted - before;
             self.recompute_peer_hits(context, row);
@@ -112,11 +108,8 @@ impl TokenTransfers {
         }
         for (peer, granted) in notified {
             let empty = false;
-            self.send(
-                peer,
-                view.key,
-                TransferKind::Answer(TokenReply { granted, empty }),
-            );
+            let reply = TokenReply { granted, empty };
+            self.send(peer, view.key, TransferKind::Answer(reply));
         }
     }
 }

@@ -97,10 +97,7 @@ impl TokenHoldings {
             let peer = index.and_then(|index| state?.peer(index));
             peer.map_or(0, |peer| peer.count())
         });
-        token_allowance(
-            share,
-            granted_to_others.chain([granted_to_me]),
-            consumed_by_others,
-        )
+        let grants = granted_to_others.chain([granted_to_me]);
+        token_allowance(share, grants, consumed_by_others)
     }
 }

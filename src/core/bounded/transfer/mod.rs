@@ -133,9 +133,8 @@ impl TokenTransfers {
 
     /// Returns the grants that the replica `subject` has made in `row`, in the form that is sent to peers.
     pub(crate) fn grants_made_by(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
-        self.rows
-            .get(&row)
-            .map_or_else(Vec::new, |transfers| transfers.grants_made_by(subject))
+        let transfers = self.rows.get(&row);
+        transfers.map_or_else(Vec::new, |transfers| transfers.grants_made_by(subject))
     }
 
     /// Returns whether this replica has granted any tokens of `row`.
@@ -196,10 +195,8 @@ impl TokenTransfers {
 
     /// Takes over the rows of the departed `replicas`.
     pub(crate) fn inherit_rows_of(&mut self, context: KnownState<'_>, replicas: &[ReplicaId]) {
-        for replica in replicas
-            .iter()
-            .filter(|replica| *replica != context.origins.local_id())
-        {
+        let local_id = context.origins.local_id();
+        for replica in replicas.iter().filter(|replica| *replica != local_id) {
             self.holdings.inherit_rows_of(replica);
         }
         self.recompute_allowances(context, |_| true);

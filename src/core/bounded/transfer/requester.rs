@@ -51,11 +51,8 @@ struct DonorCandidate {
 impl TokenTransfers {
     /// Re-evaluates which rows are exhausted after a membership change.
     pub(crate) fn recheck_exhaustion(&mut self, context: KnownState<'_>, now: Now) {
-        let live: SmallVec<[u64; 16]> = context
-            .origins
-            .live()
-            .map(|(_, origin)| origin.id_hash())
-            .collect();
+        let live_origins = context.origins.live();
+        let live: SmallVec<[u64; 16]> = live_origins.map(|(_, origin)| origin.id_hash()).collect();
         let is_selected = |_: &RowRef, transfers: &RowTransfers| {
             if transfers.is_exhausted() {
                 !transfers.are_peers_empty(live.iter().copied())
@@ -71,9 +68,8 @@ impl TokenTransfers {
 
     /// Requests more tokens for a bounded row that has admitted hits, if it is running low.
     pub(crate) fn prefetch_tokens(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, now: Now) {
-        let low = view
-            .limit
-            .map_or(0, |limit| TokenExchange::<u64>::low_water(batch(context, limit)));
+        let batch_size = view.limit.map(|limit| batch(context, limit));
+        let low = batch_size.map_or(0, TokenExchange::<u64>::low_water);
         if view.rights() >= low || !self.may_request(context) {
             return;
         }
@@ -221,13 +217,11 @@ impl TokenTransfers {
         let transfers = self.rows.get(&row);
         let state = context.rows.get(row);
         let candidate = |(index, origin): (OriginIndex, &Origin)| {
-            let share = view
-                .limit
-                .and_then(|limit| self.holdings.estimate_share(origin.id(), limit, view));
+            let estimate_share = |limit| self.holdings.estimate_share(origin.id(), limit, view);
+            let share = view.limit.and_then(estimate_share);
             let granted = transfers.map_or(0, |transfers| transfers.granted_clusterwide_to(origin.id_hash()));
-            let consumed = state
-                .and_then(|state| state.peer(index))
-                .map_or(0, |peer| peer.count());
+            let peer = state.and_then(|state| state.peer(index));
+            let consumed = peer.map_or(0, |peer| peer.count());
             let all = share.unwrap_or(batch).saturating_add(granted);
             DonorCandidate {
                 index,
@@ -254,11 +248,9 @@ impl TokenTransfers {
             return;
         };
         let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.id_hash()));
-        if let Some(settled_at) = transfers.exhaustion_confirmed_at(
-            are_empty,
-            now.monotonic,
-            EXHAUSTION_CONFIRM_DELAY.max(context.counters.round_trip()),
-        ) && need > 1
+        let settle_time = EXHAUSTION_CONFIRM_DELAY.max(context.counters.round_trip());
+        if let Some(settled_at) = transfers.exhaustion_confirmed_at(are_empty, now.monotonic, settle_time)
+            && need > 1
             && may_request
             && !transfers.is_exhausted()
             && settled_at > now.monotonic

@@ -98,9 +98,8 @@ impl RowTransfers {
     ) -> SmallVec<[(u64, TokenRequest); 3]> {
         self.exchange.set_largest_waiter(demand.max_unmet_cost);
         let bounds = (demand.prefetch_threshold, demand.batch_size);
-        let requests = self
-            .exchange
-            .poll_asks(now, demand.remaining_tokens, bounds, peers);
+        let tokens_left = demand.remaining_tokens;
+        let requests = self.exchange.poll_asks(now, tokens_left, bounds, peers);
         self.exchange.set_largest_waiter(demand.max_waiting_cost);
         requests
     }
@@ -142,12 +141,7 @@ impl RowTransfers {
     pub(super) fn grants_made_by(&self, subject: OriginIndex) -> Vec<Grant> {
         let mut grants: Vec<Grant> = if subject == LOCAL {
             let granted = self.exchange.granted();
-            granted
-                .map(|(recipient, hits)| Grant {
-                    taker: recipient,
-                    hits,
-                })
-                .collect()
+            granted.map(|(taker, hits)| Grant { taker, hits }).collect()
         } else {
             let of_subject = self.peer_grants.iter().filter(|(grantor, _)| *grantor == subject);
             of_subject.map(|(_, grant)| *grant).collect()
@@ -182,9 +176,8 @@ impl RowTransfers {
     pub(super) fn granted_clusterwide_to(&self, recipient: u64) -> u64 {
         let reported = self.peer_grants.iter();
         let reported = reported.filter(|(_, grant)| grant.taker == recipient);
-        reported
-            .map(|(_, grant)| grant.hits)
-            .fold(self.exchange.granted_to(recipient), u64::saturating_add)
+        let hits = reported.map(|(_, grant)| grant.hits);
+        hits.fold(self.exchange.granted_to(recipient), u64::saturating_add)
     }
 
     /// Records a grant to the departed `recipient` for tokens that it has already spent, and returns the amount. The amount is

@@ -252,9 +252,8 @@ impl ClientSync {
                 let clients = self.limiter.clients();
                 let streams = clients.store().streams();
                 // A malformed batch is acknowledged too, because resending it would not help.
-                streams
-                    .get(usize::from(stream))?
-                    .merge_encoded(&records, peer.id, now.wall);
+                let table = streams.get(usize::from(stream))?;
+                table.merge_encoded(&records, peer.id, now.wall);
                 clients.refresh_override_lookups();
                 self.last_progress_at = now.monotonic;
                 self.send(peer, MessageBody::Ack { stream, after });
@@ -265,10 +264,8 @@ impl ClientSync {
                 let round_trip = now.monotonic.saturating_sub(batch.sent_at);
                 cursor.resend_after = (3 * round_trip).clamp(RESEND_AFTER, RESEND_AFTER_MAX);
             }
-            MessageBody::InitialSyncDone {
-                is_sender_ready: is_ready,
-            } => {
-                self.is_synced_by_ready_peer |= is_ready;
+            MessageBody::InitialSyncDone { is_sender_ready } => {
+                self.is_synced_by_ready_peer |= is_sender_ready;
                 // Only a joining node needs to track the synced sources, and it has few of them.
                 if !self.is_synced_by_ready_peer && self.synced_sources.len() < READS_PER_POLL_MAX {
                     self.synced_sources.insert(peer.id);
@@ -297,9 +294,8 @@ impl ClientSync {
         let streams = self.limiter.clients().store().streams();
         if now.monotonic >= self.next_sweep_at {
             (self.next_sweep_at, self.sweep_count) = (now.monotonic + SWEEP_INTERVAL, self.sweep_count + 1);
-            self.limiter
-                .clients()
-                .sweep_expired_records(self.sweep_count, now.wall);
+            let clients = self.limiter.clients();
+            clients.sweep_expired_records(self.sweep_count, now.wall);
         }
         let mut has_more = false;
         for follower in &mut self.followers {
@@ -325,12 +321,9 @@ impl ClientSync {
                     });
                 });
             }
-            if follower.send_sync_done_at.is_some_and(|at| at <= now.monotonic)
-                && follower
-                    .cursors
-                    .iter()
-                    .all(|cursor| cursor.has_delivered(cursor.initial_sync_end_version))
-            {
+            let is_synced = |cursor: &Cursor| cursor.has_delivered(cursor.initial_sync_end_version);
+            let is_due = follower.send_sync_done_at.is_some_and(|at| at <= now.monotonic);
+            if is_due && follower.cursors.iter().all(is_synced) {
                 follower.send_sync_done_at = Some(now.monotonic + RESEND_AFTER);
                 send(MessageBody::InitialSyncDone {
                     is_sender_ready: context.is_node_ready,
@@ -348,11 +341,9 @@ impl ClientSync {
     /// Returns whether a joining node has the records of its cluster, or has waited long enough for them.
     #[must_use]
     pub fn is_caught_up(&self, now: Now) -> bool {
+        let is_synced = |source: &u64| self.synced_sources.contains(source);
         self.is_synced_by_ready_peer
-            || self
-                .source_peers
-                .iter()
-                .all(|source| self.synced_sources.contains(source))
+            || self.source_peers.iter().all(is_synced)
             || now.monotonic >= self.last_progress_at + STALL_TIMEOUT
     }
 
@@ -366,9 +357,7 @@ impl ClientSync {
     }
 
     fn follower(&mut self, peer: SyncPeer) -> Option<&mut Follower> {
-        self.followers
-            .iter_mut()
-            .find(|follower| follower.peer.id == peer.id)
+        self.followers.iter_mut().find(|it| it.peer.id == peer.id)
     }
 
     fn send(&mut self, to: SyncPeer, body: MessageBody) {
@@ -433,15 +422,12 @@ impl Cursor {
             let (records, to) = stream.read(self.sent_version..head, options);
             let after = std::mem::replace(&mut self.sent_version, to);
             if !records.is_empty() {
-                let (sent_at, is_resent) = (now, false);
-                self.in_flight.insert(
-                    after,
-                    SentBatch {
-                        last_version: to,
-                        sent_at,
-                        is_resent,
-                    },
-                );
+                let batch = SentBatch {
+                    last_version: to,
+                    sent_at: now,
+                    is_resent: false,
+                };
+                self.in_flight.insert(after, batch);
                 self.coalesces_until = now + COALESCE_DELAY;
                 send(after, records);
             }
@@ -451,14 +437,12 @@ impl Cursor {
 }
 
 fn encode(from: u64, to: SyncPeer, body: MessageBody) -> (SocketAddr, Vec<u8>) {
-    let (message, mut bytes) = (
-        Message {
-            sender_id: from,
-            recipient_id: to.id,
-            body,
-        },
-        MAGIC.to_vec(),
-    );
+    let message = Message {
+        sender_id: from,
+        recipient_id: to.id,
+        body,
+    };
+    let mut bytes = MAGIC.to_vec();
     bincode::encode_into_std_write(message, &mut bytes, bincode::config::standard())
         .expect("writing to a Vec does not fail");
     (to.address, bytes)
