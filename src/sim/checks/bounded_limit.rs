@@ -65,12 +65,9 @@ impl LimitChecker {
             totals.bounded_mode_hits += hits;
         } else {
             totals.other_mode_hits += hits;
-            let after_switch = self
-                .other_modes_allowed_after
-                .is_some_and(|from| row.window.start > from);
-            let before_switch = self
-                .bounded_mode_required_after
-                .is_some_and(|from| row.window.start <= from);
+            let start = row.window.start;
+            let after_switch = self.other_modes_allowed_after.is_some_and(|at| start > at);
+            let before_switch = self.bounded_mode_required_after.is_some_and(|at| start <= at);
             totals.is_exempt_from_check |=
                 admission.node_started_after_mode_switch || after_switch || before_switch;
         }

@@ -88,11 +88,11 @@ impl CounterTableChecker {
             return Vec::new();
         };
         let rows = deltas.into_iter().flat_map(|delta| delta.rows);
-        rows.map(|row| TouchedRow {
+        let touched = rows.map(|row| TouchedRow {
             row: row.key,
             count_in_frame: Some(row.count),
-        })
-        .collect()
+        });
+        touched.collect()
     }
 
     /// Records the rows of its own log that `sender` published in `frame`.
@@ -162,10 +162,7 @@ impl CounterTableChecker {
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
         let counters = node.limiter.counters();
-        let Some(found) = counters.find(row) else {
-            return Ok(());
-        };
-        let Some(view) = counters.view(found) else {
+        let Some((found, view)) = counters.find(row).and_then(|it| Some((it, counters.view(it)?))) else {
             return Ok(());
         };
         let me = &node.replica;

@@ -38,11 +38,8 @@ impl PropagationTracker {
     pub(crate) fn track_admission(&mut self, nodes: &[Node], index: usize, row: RowKey, now: Duration) {
         let counters = nodes[index].limiter.counters();
         let has_room = self.pending.len() < PENDING_SAMPLES_MAX && self.latencies.len() < SAMPLES_MAX;
-        let Some(view) = counters
-            .find(&row)
-            .and_then(|found| counters.view(found))
-            .filter(|_| has_room)
-        else {
+        let view = counters.find(&row).and_then(|found| counters.view(found));
+        let Some(view) = view.filter(|_| has_room) else {
             return;
         };
         let waits = |(node, state): (usize, &Node)| (node != index && state.is_alive).then_some(0);
@@ -64,11 +61,7 @@ impl PropagationTracker {
     pub(crate) fn update_samples_for_node(&mut self, index: usize, node: &Node, now: Duration) {
         let counters = node.limiter.counters();
         for sample in &mut self.pending {
-            let Some(seen) = sample
-                .peer_hits_by_node
-                .get_mut(index)
-                .filter(|seen| seen.is_some())
-            else {
+            let Some(seen @ Some(_)) = sample.peer_hits_by_node.get_mut(index) else {
                 continue;
             };
             let Some(found) = counters.find(&sample.row) else {

@@ -190,9 +190,8 @@ impl BoundedNode {
             lacks_sequence_numbers: false,
             attributes: known.attributes.clone(),
         });
-        let view = self
-            .member_table
-            .build_cluster_view(sightings.collect(), now.monotonic);
+        let reports = sightings.collect();
+        let view = self.member_table.build_cluster_view(reports, now.monotonic);
         let known = view.mode.filter(|mode| mode.version > 0);
         let newer = known.filter(|mode| mode.supersedes(self.sync_mode));
         if let Some(newer) = newer {
@@ -261,11 +260,9 @@ impl BoundedNode {
 /// Merges the newer values of `received` into `known`. Returns whether there were any.
 fn merge_attributes(known: &mut Attributes, received: &Attributes) -> bool {
     let mut is_new = false;
-    let newer_mode = received
-        .mode
-        .filter(|mode| known.mode.is_none_or(|known| mode.set.supersedes(known.set)));
-    if newer_mode.is_some() {
-        known.mode = newer_mode;
+    let is_newer = |mode: ModeAnnouncement| known.mode.is_none_or(|known| mode.set.supersedes(known.set));
+    if received.mode.is_some_and(is_newer) {
+        known.mode = received.mode;
         is_new = true;
     }
     let version = |record: &Option<Arc<RosterRecord>>| record.as_ref().map_or(0, |record| record.version);

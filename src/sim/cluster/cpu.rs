@@ -76,22 +76,18 @@ impl Cpu {
 
     /// Returns the time since the start of the quota period, while the process is throttled.
     fn time_into_quota_period(&self, at: Duration) -> Option<Duration> {
-        let since = self
-            .throttle_interval
-            .contains(&at)
-            .then(|| at - self.throttle_interval.start)?;
-        Some(Duration::from_nanos_u128(
-            since.as_nanos() % QUOTA_PERIOD.as_nanos(),
-        ))
+        let throttle = &self.throttle_interval;
+        let since = throttle.contains(&at).then(|| at - throttle.start)?;
+        let phase_nanos = since.as_nanos() % QUOTA_PERIOD.as_nanos();
+        Some(Duration::from_nanos_u128(phase_nanos))
     }
 
     /// Returns the completion time of work that starts at `at` and needs `cost` of CPU time.
     pub(crate) fn finish_time(&self, mut at: Duration, mut cost: Duration) -> Duration {
         while !cost.is_zero() {
             at = self.next_run_time(at);
-            let slice = self
-                .time_into_quota_period(at)
-                .map_or(cost, |phase| cost.min(self.quota - phase));
+            let phase = self.time_into_quota_period(at);
+            let slice = phase.map_or(cost, |phase| cost.min(self.quota - phase));
             (at, cost) = (at + slice, cost - slice);
         }
         at

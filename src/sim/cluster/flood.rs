@@ -45,17 +45,11 @@ impl FloodKind {
             generation: Generation(sender.generation.0 + 1 + serial),
             ..sender.clone()
         };
-        let leap = if self == Self::Versions {
-            LOG_VERSION_MAX / 2 + serial * 1_000_000
-        } else {
-            0
+        let after = match self {
+            Self::Versions => LOG_VERSION_MAX / 2 + serial * 1_000_000 + serial * ROWS_PER_FRAME,
+            Self::Logs => 0,
+            _ => serial * ROWS_PER_FRAME,
         };
-        let after = leap
-            + if self == Self::Logs {
-                0
-            } else {
-                serial * ROWS_PER_FRAME
-            };
         let interval = Interval {
             after,
             to: after + ROWS_PER_FRAME,
@@ -64,19 +58,15 @@ impl FloodKind {
             version,
             subject: (self == Self::Subjects).then(|| forged.clone()),
             key: self.forge_row_key(rule, wall, rng),
-            count: if self == Self::Counts {
-                COUNT_MAX
-            } else {
-                rng.random_range(1..=5)
+            count: match self {
+                Self::Counts => COUNT_MAX,
+                _ => rng.random_range(1..=5),
             },
             grants: Vec::new(),
         });
+        let log_owner = if self == Self::Logs { &forged } else { sender };
         let delta = Delta {
-            log: if self == Self::Logs {
-                forged.clone()
-            } else {
-                sender.clone()
-            },
+            log: log_owner.clone(),
             interval,
             complete_at: interval.to,
             paused: false,

@@ -99,9 +99,8 @@ impl Network {
     /// Returns whether the direction from one node to another is blocked.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.partition_count_by_link
-            .get(&(from, to))
-            .is_some_and(|depth| *depth > 0)
+        let depth = self.partition_count_by_link.get(&(from, to));
+        depth.is_some_and(|depth| *depth > 0)
     }
 
     /// The share of datagrams lost.
@@ -133,13 +132,9 @@ impl Network {
             self.traffic.lost += 1;
             return Vec::new();
         }
-        let copies = if rng.random_bool(self.link.duplication) {
-            2
-        } else {
-            1
-        };
-        self.traffic.duplicated += copies - 1;
-        (0..copies)
+        let duplicates = u64::from(rng.random_bool(self.link.duplication));
+        self.traffic.duplicated += duplicates;
+        (0..=duplicates)
             .map(|_| self.arrival_time(from, to, now, rng))
             .collect()
     }

@@ -104,9 +104,8 @@ impl Node {
         seed: u64,
         now: Duration,
     ) -> Self {
-        let node: NodeId = format!("n{index:04}")
-            .parse()
-            .expect("letters and digits are a node id");
+        let name = format!("n{index:04}");
+        let node: NodeId = name.parse().expect("letters and digits are a node id");
         // The generation has the same encoded size as in production, so that byte counts are realistic.
         let generation = config.wall_clock_origin.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
         let generation = match config.roster {
@@ -121,25 +120,14 @@ impl Node {
             node,
             generation: Generation(generation),
         };
-        let limiter = Limiter::new(
-            config.rules.clone(),
-            config.mode,
-            config.send_thresholds,
-            config.max_keys,
-        );
+        let (rules, mode) = (config.rules.clone(), config.mode);
+        let limiter = Limiter::new(rules, mode, config.send_thresholds, config.max_keys);
         let counters = Arc::clone(limiter.counters());
         let mut replication = Replication::new(replica.clone(), counters, config.replication.clone(), seed);
         let bounded = config.roster.clone().map(|roster| {
             let grace = config.replication.grace;
-            let me = replica.clone();
-            BoundedNode::start(
-                me,
-                node_address(index),
-                roster,
-                config.mode,
-                &mut replication,
-                grace,
-            )
+            let (me, address) = (replica.clone(), node_address(index));
+            BoundedNode::start(me, address, roster, mode, &mut replication, grace)
         });
         Self {
             bounded,
@@ -187,18 +175,14 @@ impl Node {
         if at > 1 << 40 {
             return None;
         }
-        let about = (at..at + 6).map(Duration::from_millis);
-        about
-            .filter(|at| *at > earliest)
-            .find(|at| self.now(*at).wall >= wall)
+        let mut about = (at..at + 6).map(Duration::from_millis);
+        about.find(|at| *at > earliest && self.now(*at).wall >= wall)
     }
 
     /// Returns the rows of a snapshot taken at virtual time `at`.
     pub(crate) fn snapshot(&self, at: Duration) -> Vec<DeltaRow> {
-        let kept = self
-            .replication
-            .kept_rows(0, u32::MAX, Duration::ZERO, self.now(at).wall);
-        kept.0
+        let wall = self.now(at).wall;
+        self.replication.kept_rows(0, u32::MAX, Duration::ZERO, wall).0
     }
 
     /// Returns two counts: the rows that the node evicted, and the rows from peers that it rejected.

@@ -366,21 +366,16 @@ impl PlanRun<'_> {
             *admitted += u64::from(limiter.try_admit(self.world.now()));
         } else {
             let period = self.plan.limit.period;
-            let row = RowKey {
-                rule: self.world.rule(0).id(period),
-                window: period.window_at(self.world.true_wall_time()),
-                key,
-            };
+            let rule = self.world.rule(0).id(period);
+            let window = period.window_at(self.world.true_wall_time());
+            let row = RowKey { rule, window, key };
             *self.offered_by_row.entry(row).or_default() += 1;
         }
         let hits = Hits::ONE;
         let charge = Charge { rule: 0, key, hits };
         let wait = WaitLimits::for_tokens(TOKEN_WAIT, 2 * self.plan.delay);
-        self.world.send_request_with_duration(
-            node,
-            Request::with_one_charge(charge, wait),
-            self.upstream_delay,
-        )?;
+        let (request, lasts) = (Request::with_one_charge(charge, wait), self.upstream_delay);
+        self.world.send_request_with_duration(node, request, lasts)?;
         Ok(())
     }
 

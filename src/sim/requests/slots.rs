@@ -33,9 +33,8 @@ impl ActiveExchanges {
     /// Ends the exchanges of a node that has stopped.
     pub(crate) fn end_all_on_node(&mut self, node: usize) {
         for (_, held) in self.by_id.extract_if(.., |_, held| held.node == node) {
-            self.in_flight_by_client
-                .entry(held.client)
-                .and_modify(|count| *count -= 1);
+            let in_flight = self.in_flight_by_client.entry(held.client);
+            in_flight.and_modify(|count| *count -= 1);
         }
     }
 }

@@ -59,14 +59,13 @@ impl GossipSchedule {
         let mut rng = SmallRng::seed_from_u64(seed);
         let nodes = rng.random_range(2..=6);
         let heals_at = Duration::from_secs(rng.random_range(4..=8));
+        let world = random_world(&mut rng, nodes);
+        let faults = random_faults(&mut rng, nodes, heals_at);
+        let (clients, count) = (rng.random_range(1..=40), rng.random_range(20..=600));
         let mut schedule = Self {
-            world: random_world(&mut rng, nodes),
-            faults: random_faults(&mut rng, nodes, heals_at),
-            requests: {
-                let clients = rng.random_range(1..=40);
-                let count = rng.random_range(20..=600);
-                random_requests(&mut rng, heals_at, clients, count)
-            },
+            world,
+            faults,
+            requests: random_requests(&mut rng, heals_at, clients, count),
             heals_at,
             overflows: false,
             mends: true,

@@ -138,11 +138,10 @@ impl ResetRun {
             },
             4 => Fault::Join,
             5 if alive.len() > 1 => Fault::Leave { node },
-            one_way => Fault::Partition {
-                side,
-                one_way: one_way % 2 == 0,
-                lasts,
-            },
+            draw => {
+                let one_way = draw % 2 == 0;
+                Fault::Partition { side, one_way, lasts }
+            }
         };
         self.world.inject(&fault);
     }
@@ -250,14 +249,10 @@ impl ResetRun {
         let clients = self.clients.iter();
         let was_reset =
             clients.filter(|(client, _)| known_reset_count(first_node, (rule, window), **client) > 0);
-        let rows = (1..).zip(was_reset).map(|(version, (client, _))| DeltaRow {
+        let rows = (1..).zip(was_reset).map(|(version, (&key, _))| DeltaRow {
             version,
             subject: None,
-            key: RowKey {
-                rule,
-                window,
-                key: *client,
-            },
+            key: RowKey { rule, window, key },
             count: LIMIT * 9,
             grants: Vec::new(),
         });

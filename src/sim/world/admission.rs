@@ -49,9 +49,8 @@ impl World {
         self.oracle.offered += 1;
         let at = &self.nodes[node];
         let scope = at.limiter.counters().lead();
-        let decision = at
-            .limiter
-            .check_with(&request.charges, scope, at.now(self.now).wall);
+        let wall = at.now(self.now).wall;
+        let decision = at.limiter.check_with(&request.charges, scope, wall);
         if decision.short.is_empty() {
             let report = &mut self.waits.report;
             match decision.outcome {
@@ -74,16 +73,19 @@ impl World {
             scheduled_deadline: None,
         });
         if let Some(at) = gives_up_at {
-            self.schedule(
-                at,
-                Event::EndRequestWait {
-                    waiter_id: waiter,
-                    is_disconnect: true,
-                },
-            );
+            self.schedule_wait_end(at, waiter, true);
         }
         self.poll_waiter(waiter)?;
         self.poll_woken_waiters()
+    }
+
+    /// Schedules the end of a wait, because of its deadline or because the client disconnects.
+    fn schedule_wait_end(&mut self, at: Duration, waiter_id: u64, is_disconnect: bool) {
+        let event = Event::EndRequestWait {
+            waiter_id,
+            is_disconnect,
+        };
+        self.schedule(at, event);
     }
 
     /// Returns the outcomes and wait times of the requests so far.
@@ -123,14 +125,7 @@ impl World {
         };
         if let Some(at) = self.resumes_at(waiter.node) {
             self.waits.waiters.insert(id, waiter);
-            let (waiter, is_given_up) = (id, false);
-            self.schedule(
-                at,
-                Event::EndRequestWait {
-                    waiter_id: waiter,
-                    is_disconnect: is_given_up,
-                },
-            );
+            self.schedule_wait_end(at, id, false);
             return Ok(());
         }
         let waker = Waker::from(Arc::new(RequestWaker {
@@ -139,22 +134,15 @@ impl World {
         }));
         let (node, at) = (waiter.node, &self.nodes[waiter.node]);
         let context = &mut Context::from_waker(&waker);
-        let progress = waiter
-            .admission
-            .poll(&at.limiter, &waiter.request.charges, at.now(self.now), context);
+        let (charges, now) = (&waiter.request.charges, at.now(self.now));
+        let progress = waiter.admission.poll(&at.limiter, charges, now, context);
         let wakes = waiter.admission.take_wake();
         if let Poll::Ready(end) = progress {
             self.finish_waiter(waiter, end)?;
         } else {
             let deadline = waiter.admission.deadline().map(|due| at.virtual_time(due));
             if let Some(at) = deadline.filter(|_| deadline != waiter.scheduled_deadline) {
-                self.schedule(
-                    at,
-                    Event::EndRequestWait {
-                        waiter_id: id,
-                        is_disconnect: false,
-                    },
-                );
+                self.schedule_wait_end(at, id, false);
             }
             waiter.scheduled_deadline = deadline;
             self.waits.waiters.insert(id, waiter);
@@ -167,14 +155,7 @@ impl World {
     }
 
     fn finish_waiter(&mut self, waiter: Waiter, end: AdmissionEnd) -> Result<(), Violation> {
-        let Waiter {
-            node,
-            request,
-            arrived_at: since,
-            exchange,
-            mut admission,
-            ..
-        } = waiter;
+        let (node, charges, mut admission) = (waiter.node, &waiter.request.charges, waiter.admission);
         let has_waited =
             admission.has_waited_for_tokens() || admission.has_waited_for_lease() || admission.has_queued();
         let permit = admission.take_permit();
@@ -196,10 +177,10 @@ impl World {
             } else {
                 &mut report.in_vain
             };
-            times.push(self.now - since);
+            times.push(self.now - waiter.arrived_at);
         }
-        self.start_exchange(node, &request.charges, (&decision, permit), exchange);
-        self.record_decision(node, &request.charges, &decision)
+        self.start_exchange(node, charges, (&decision, permit), waiter.exchange);
+        self.record_decision(node, charges, &decision)
     }
 
     /// Wakes the gossip thread of `node`.
@@ -231,12 +212,9 @@ impl World {
             };
             let limiter = &self.nodes[node].limiter;
             let rule = limiter.rules()[state.rule].id(state.period);
-            let key = limiter.counters().present_key(rule, state.window, charge.key);
-            let row = RowKey {
-                rule,
-                window: state.window,
-                key,
-            };
+            let window = state.window;
+            let key = limiter.counters().present_key(rule, window, charge.key);
+            let row = RowKey { rule, window, key };
             rows.push((row, state.limit));
             if is_admitted {
                 self.record_admission(node, row, state.limit, charge.hits.get().into())?;
@@ -252,22 +230,15 @@ impl World {
         if let Some(log) = &mut self.waits.decision_log {
             log.push((self.now, node, decision.clone()));
         }
-        for (row, limit) in rows
-            .iter()
-            .filter(|_| self.config.judge && self.config.bounded.is_some())
-        {
+        let checks_tokens = self.config.judge && self.config.bounded.is_some();
+        for (row, limit) in rows.iter().filter(|_| checks_tokens) {
             self.check_consumed_tokens(node, row)?;
             if is_admitted {
                 self.check_tokens_within_limit(row, *limit)?;
             }
         }
-        let touched: Vec<_> = rows
-            .iter()
-            .map(|(row, _)| TouchedRow {
-                row: *row,
-                count_in_frame: None,
-            })
-            .collect();
+        let count_in_frame = None;
+        let touched = Vec::from_iter(rows.iter().map(|&(row, _)| TouchedRow { row, count_in_frame }));
         if decision.due.is_due() {
             self.wake_gossip(node, &touched)
         } else if self.config.judge && self.config.bounded.is_none() {

@@ -169,20 +169,16 @@ impl World {
         }
         promised.retain(|_, (version, _)| *version <= claim.confirmed);
         for (version, released) in promised.into_values() {
-            let PublishedRow {
-                owner: subject,
-                row,
-                count,
-            } = released;
+            let PublishedRow { owner, row, count } = released;
             let behind_hole = claim.hole.is_some_and(|hole| hole <= version);
             let over = wall.is_some_and(|wall| row.window.end <= wall);
-            if behind_hole || over || *subject == at.replica || self.table_checker.was_evicted(row) {
+            if behind_hole || over || *owner == at.replica || self.table_checker.was_evicted(row) {
                 continue;
             }
-            let held = self.counts(node, row).get(subject).copied().unwrap_or(0);
+            let held = self.counts(node, row).get(owner).copied().unwrap_or(0);
             if held < *count {
                 return Err(self.violation(format!(
-                    "n{node} claims {claim:?} and holds {held} of {subject} on {row:?}, released there at {version}: {count}"
+                    "n{node} claims {claim:?} and holds {held} of {owner} on {row:?}, released there at {version}: {count}"
                 )));
             }
         }

@@ -20,13 +20,9 @@ impl World {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn run_until(&mut self, until: Duration) -> Result<(), Violation> {
-        while let Some(Reverse((at, ..))) = self.events.peek() {
-            if *at > until {
-                break;
-            }
-            let Some(Reverse((at, _, event))) = self.events.pop() else {
-                break;
-            };
+        while self.events.peek().is_some_and(|Reverse((at, ..))| *at <= until)
+            && let Some(Reverse((at, _, event))) = self.events.pop()
+        {
             self.now = self.now.max(at);
             self.dispatch_event(event)?;
             self.poll_woken_waiters()?;
@@ -37,10 +33,8 @@ impl World {
 
     /// Defers `event` if its node is paused. Returns the event if it can be handled now.
     fn defer_if_paused(&mut self, event: Event) -> Option<Event> {
-        let Some(node) = event
-            .node_required_to_run()
-            .filter(|node| self.nodes[*node].paused_until > self.now)
-        else {
+        let node = event.node_required_to_run();
+        let Some(node) = node.filter(|node| self.nodes[*node].paused_until > self.now) else {
             return Some(event);
         };
         let until = self.nodes[node].paused_until;
@@ -103,11 +97,7 @@ impl World {
                 self.set_partition(&side, one_way, false);
                 self.schedule_membership_detection();
             }
-            Event::StopAfterLeave { node } => {
-                self.nodes[node].is_alive = false;
-                self.node_stop_times.push(self.now);
-                self.schedule_membership_detection();
-            }
+            Event::StopAfterLeave { node } => self.stop_node(node),
             Event::Flood {
                 node,
                 flood,
@@ -124,18 +114,23 @@ impl World {
             Event::StopAfterHandoff { node, generation } => {
                 let at = &self.nodes[node];
                 if at.is_alive && at.replica.generation.0 == generation {
-                    self.nodes[node].is_alive = false;
-                    self.node_stop_times.push(self.now);
-                    self.schedule_membership_detection();
+                    self.stop_node(node);
                 }
             }
             Event::EndExchange { exchange_id } => self.end_exchange(exchange_id)?,
             Event::EndRequestWait {
-                waiter_id: waiter,
-                is_disconnect: is_given_up,
-            } => self.end_wait(waiter, is_given_up)?,
+                waiter_id,
+                is_disconnect,
+            } => self.end_wait(waiter_id, is_disconnect)?,
         }
         Ok(())
+    }
+
+    /// Stops `node`, and schedules the detection of that by its peers.
+    pub(super) fn stop_node(&mut self, node: usize) {
+        self.nodes[node].is_alive = false;
+        self.node_stop_times.push(self.now);
+        self.schedule_membership_detection();
     }
 
     pub(crate) fn gossip_and_check_rows(
@@ -145,9 +140,8 @@ impl World {
     ) -> Result<(), Violation> {
         self.flush(node);
         if self.config.judge && self.config.bounded.is_none() {
-            let outcome = self
-                .table_checker
-                .check_event(&self.nodes[node], &self.oracle, touched, self.now);
+            let (checker, node) = (&mut self.table_checker, &self.nodes[node]);
+            let outcome = checker.check_event(node, &self.oracle, touched, self.now);
             outcome.map_err(|what| self.violation(what))?;
         }
         Ok(())

@@ -28,10 +28,8 @@ impl World {
                 reservation = Some(at.limiter.reserve_counted(&held, decision, at.now(self.now).wall));
             }
         }
-        let Some(charge) = charges
-            .first()
-            .filter(|_| !permit.is_empty() || reservation.is_some())
-        else {
+        let holds_anything = !permit.is_empty() || reservation.is_some();
+        let Some(charge) = charges.first().filter(|_| holds_anything) else {
             return;
         };
         let slots = &mut self.waits.exchanges;

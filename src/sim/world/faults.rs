@@ -18,24 +18,16 @@ impl World {
         self.add_trace(|| format!("fault {fault:?}"));
         match fault {
             Fault::Crash { node } if self.is_alive(*node) => {
-                self.nodes[*node].is_alive = false;
                 self.waits.abandon_node_requests(*node);
-                self.node_stop_times.push(self.now);
                 self.faults.crashes += 1;
-                self.schedule_membership_detection();
+                self.stop_node(*node);
             }
-            Fault::Restart { node }
+            Fault::Restart { node } | Fault::Restore { node }
                 if *node < self.nodes.len() && !self.nodes[*node].is_alive && self.may_start_node() =>
             {
-                self.restart(*node, &[]);
-                self.faults.restarts += 1;
-                self.schedule_membership_detection();
-            }
-            Fault::Restore { node }
-                if *node < self.nodes.len() && !self.nodes[*node].is_alive && self.may_start_node() =>
-            {
-                let snapshot = self.nodes[*node].snapshot(self.now);
-                self.restart(*node, &snapshot);
+                let restores = matches!(fault, Fault::Restore { .. });
+                let snapshot = restores.then(|| self.nodes[*node].snapshot(self.now));
+                self.restart(*node, &snapshot.unwrap_or_default());
                 self.faults.restarts += 1;
                 self.schedule_membership_detection();
             }
@@ -86,13 +78,8 @@ impl World {
             Fault::Partition { side, one_way, lasts } => {
                 self.set_partition(side, *one_way, true);
                 self.faults.partitions += 1;
-                self.schedule_in(
-                    *lasts,
-                    Event::EndPartition {
-                        side: side.clone(),
-                        one_way: *one_way,
-                    },
-                );
+                let (side, one_way) = (side.clone(), *one_way);
+                self.schedule_in(*lasts, Event::EndPartition { side, one_way });
                 self.schedule_membership_detection();
             }
             other => self.inject_bounded_fault(other),

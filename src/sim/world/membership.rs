@@ -23,9 +23,8 @@ impl World {
     /// Returns the indexes of the nodes that accept requests.
     #[must_use]
     pub fn serving(&self) -> Vec<usize> {
-        (0..self.nodes.len())
-            .filter(|node| self.is_serving(*node))
-            .collect()
+        let nodes = 0..self.nodes.len();
+        nodes.filter(|node| self.is_serving(*node)).collect()
     }
 
     fn is_serving(&self, node: usize) -> bool {
@@ -102,9 +101,7 @@ impl World {
         };
         let mut updates = updates.as_ref().clone();
         if let Some(sabotage) = sabotage {
-            updates
-                .iter_mut()
-                .for_each(|(_, member)| corrupt_state(member, sabotage));
+            updates.iter_mut().for_each(|(_, it)| corrupt_state(it, sabotage));
         }
         if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_update_scheduled, true) {
             // Updates that arrive close together are applied together.
@@ -123,9 +120,7 @@ impl World {
         let updates = bounded_peers.map(|s| s.local_state());
         let mut updates: MemberUpdates = updates.collect();
         if let Some(sabotage) = sabotage {
-            updates
-                .iter_mut()
-                .for_each(|(_, member)| corrupt_state(member, sabotage));
+            updates.iter_mut().for_each(|(_, it)| corrupt_state(it, sabotage));
         }
         if let Some(state) = &mut self.nodes[node].bounded {
             let ids = updates.iter().map(|(replica, _)| replica.clone()).collect();

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use weir_core::UnixMillis;
-use weir_core::bounded::{HandoffRecord, RosterRecord};
 use weir_core::gossip::codec::{Body, TransferKind, decode};
 
 use super::config::InjectedBug;
@@ -41,37 +40,26 @@ impl World {
 
 /// Alters a member's records according to `sabotage`.
 pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: InjectedBug) {
-    let forged_roster = |change: fn(&mut RosterRecord), record: &RosterRecord| {
-        let mut record = record.clone();
-        change(&mut record);
-        Arc::new(record)
-    };
     let attributes = &mut member.attributes;
     match sabotage {
         InjectedBug::Undeducted => {}
         InjectedBug::Undated => {
-            let undate = |record: &mut RosterRecord| {
+            if let Some(record) = attributes.roster.as_mut().map(Arc::make_mut) {
                 record.members.values_mut().for_each(|from| *from = UnixMillis(0));
-            };
-            let published_roster = attributes.roster.as_deref();
-            attributes.roster = published_roster.map(|record| forged_roster(undate, record));
+            }
         }
         InjectedBug::Undeparted => {
-            let undepart = |record: &mut RosterRecord| {
+            if let Some(record) = attributes.roster.as_mut().map(Arc::make_mut) {
                 let deadlines = record.departed.values_mut();
                 deadlines.for_each(|until| *until = UnixMillis(0));
                 record.leaving_at = record.leaving_at.map(|_| UnixMillis(0));
-            };
-            let published_roster = attributes.roster.as_deref();
-            attributes.roster = published_roster.map(|record| forged_roster(undepart, record));
+            }
         }
         InjectedBug::Incomplete => {
-            attributes.estate = attributes.estate.as_deref().map(|record| {
-                let mut record: HandoffRecord = record.clone();
+            if let Some(record) = attributes.estate.as_mut().map(Arc::make_mut) {
                 let transfers = record.will.iter_mut().flat_map(|will| &mut will.estate);
                 transfers.for_each(|transfer| transfer.final_version = 0);
-                Arc::new(record)
-            });
+            }
         }
     }
 }

@@ -103,9 +103,8 @@ impl World {
     /// Returns the indexes of the nodes that are running and not hostile.
     #[must_use]
     pub fn alive(&self) -> Vec<usize> {
-        (0..self.nodes.len())
-            .filter(|node| self.is_alive(*node))
-            .collect()
+        let nodes = 0..self.nodes.len();
+        nodes.filter(|node| self.is_alive(*node)).collect()
     }
 
     /// Returns the number of nodes that are running, or stopped within the last `since`.
@@ -131,13 +130,10 @@ impl World {
     #[must_use]
     pub fn faults(&self) -> FaultReport {
         let traffic = self.network.traffic;
-        let (evicted, refused) = self.nodes.iter().map(Node::evicted_and_rejected_rows).fold(
-            (self.faults.evicted, self.faults.refused),
-            |(evicted, refused), of| (evicted + of.0, refused + of.1),
-        );
+        let row_counts = || self.nodes.iter().map(Node::evicted_and_rejected_rows);
         FaultReport {
-            evicted,
-            refused,
+            evicted: self.faults.evicted + row_counts().map(|(evicted, _)| evicted).sum::<u64>(),
+            refused: self.faults.refused + row_counts().map(|(_, refused)| refused).sum::<u64>(),
             cut: traffic.cut,
             lost: self.faults.lost + traffic.lost,
             duplicated: traffic.duplicated,
@@ -209,12 +205,9 @@ impl World {
         crate::digest::record_decision(self.now, node, &decision);
         let mut touched = Vec::new();
         for state in decision.windows.iter().filter(|state| state.is_window()) {
-            let id = at.limiter.rules()[rule].id(state.period);
-            let row = RowKey {
-                rule: id,
-                window: state.window,
-                key: at.limiter.counters().present_key(id, state.window, key),
-            };
+            let (rule, window) = (at.limiter.rules()[rule].id(state.period), state.window);
+            let key = at.limiter.counters().present_key(rule, window, key);
+            let row = RowKey { rule, window, key };
             let count_in_frame = None;
             touched.push(TouchedRow { row, count_in_frame });
         }

@@ -15,9 +15,8 @@ impl World {
     pub(crate) fn check_consumed_tokens(&self, node: usize, row: &RowKey) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
-        let found = counters
-            .find(row)
-            .and_then(|found| Some((found, counters.view(found)?)));
+        let found = counters.find(row);
+        let found = found.and_then(|found| Some((found, counters.view(found)?)));
         let Some((found, view)) = found.filter(|(_, view)| view.bounded) else {
             return Ok(());
         };
@@ -60,9 +59,7 @@ impl World {
         };
         for transfer in transfers {
             let counters = self.nodes[node].limiter.counters();
-            let view = counters
-                .find(&transfer.key)
-                .and_then(|found| counters.view(found));
+            let view = counters.find(&transfer.key).and_then(|it| counters.view(it));
             if let Some(limit) = view.and_then(|view| view.limit) {
                 self.check_consumed_tokens(node, &transfer.key)?;
                 self.check_tokens_within_limit(&transfer.key, limit)?;

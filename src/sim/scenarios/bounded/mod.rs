@@ -207,10 +207,8 @@ fn heal_and_check_shares(world: &mut World, schedule: &BoundedSchedule) -> Resul
         world.forget_stopped()?;
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
-    let longest = window_periods(world)
-        .map(Period::nominal)
-        .max()
-        .unwrap_or_default();
+    let longest = window_periods(world).map(Period::nominal).max();
+    let longest = longest.unwrap_or_default();
     let skew = roster_clock_skew(schedule);
     world.run_until(world.now() + longest * WINDOWS_TO_HEAL + skew)?;
     // Check in the middle of a window, not at its start.
@@ -240,7 +238,7 @@ fn exhaust_limit(
     schedule: &BoundedSchedule,
     rng: &mut SmallRng,
 ) -> Result<((u64, u64), bool), Violation> {
-    world.reset_links();
+    world.set_link(LinkConfig::default());
     let Some(period) = window_periods(world).min_by_key(|period| period.nominal()) else {
         return Ok(((0, 0), true));
     };
@@ -262,10 +260,9 @@ fn exhaust_limit(
                 _ => begins + span.mul_f64(rng.random()),
             },
             client,
-            choice: if schedule.spread == RequestDistribution::OneNode {
-                node
-            } else {
-                rng.random()
+            choice: match schedule.spread {
+                RequestDistribution::OneNode => node,
+                _ => rng.random(),
             },
             hits,
             stays: Duration::MAX,
@@ -277,11 +274,8 @@ fn exhaust_limit(
         send_request(world, arrival, schedule.wait)?;
     }
     world.run_until(world.now() + schedule.wait + Duration::from_millis(1))?;
-    let row = RowKey {
-        rule: world.rule(0).id(period),
-        window,
-        key: client_key(client),
-    };
+    let (rule, key) = (world.rule(0).id(period), client_key(client));
+    let row = RowKey { rule, window, key };
     let admitted = world.oracle.admitted(&row);
     let spendable = limit / u64::from(hits) * u64::from(hits);
     let nodes = world.serving().len() as u64;
@@ -327,11 +321,6 @@ impl World {
         let serving = self.serving().into_iter();
         let mut modes = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         modes.any(|bounded| bounded.sync_mode().mode != SyncMode::Bounded)
-    }
-
-    /// Resets every link to the default: low delay and no loss.
-    fn reset_links(&mut self) {
-        self.network.set_link(LinkConfig::default());
     }
 
     /// Whether every node has a share of every window in progress.

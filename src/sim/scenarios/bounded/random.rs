@@ -32,11 +32,12 @@ impl BoundedSchedule {
             1 => Duration::from_millis(rng.random_range(1..=100)),
             _ => Duration::from_millis(20),
         };
-        let spread = [
+        let distributions = [
             RequestDistribution::Even,
             RequestDistribution::OneNode,
             RequestDistribution::Burst,
-        ][rng.random_range(0..3)];
+        ];
+        let spread = distributions[rng.random_range(0..3)];
         let mut schedule = Self {
             world: random_world(rng, (nodes, joins), windows),
             faults: random_faults(rng, (nodes, joins), heals_at),
@@ -44,11 +45,7 @@ impl BoundedSchedule {
             wait,
             heals_at,
             overflows: rng.random_bool(0.1),
-            spread: [
-                RequestDistribution::Even,
-                RequestDistribution::OneNode,
-                RequestDistribution::Burst,
-            ][rng.random_range(0..3)],
+            spread: distributions[rng.random_range(0..3)],
             hits: if rng.random_bool(0.7) {
                 1
             } else {
@@ -164,9 +161,8 @@ fn random_world(
         sabotage: None,
     };
     // Leave a margin for clock drift, which is below 20 ms per minute.
-    let skew_ms = u32::try_from(skew.as_millis() / 2)
-        .unwrap_or(0)
-        .saturating_sub(10);
+    let half_skew_ms = u32::try_from(skew.as_millis() / 2).unwrap_or(0);
+    let skew_ms = half_skew_ms.saturating_sub(10);
     WorldConfig {
         replication: ReplicationConfig {
             frame_bytes_max: if rng.random_bool(0.5) { 1_140 } else { 420 },
@@ -221,14 +217,12 @@ fn random_faults(
                     faults.push((soon(rng, 2_000), Fault::Restart { node }));
                 }
             }
-            _ => faults.push((
-                at,
-                Fault::Partition {
-                    side: (0..nodes + joins).filter(|_| rng.random_bool(0.5)).collect(),
-                    one_way: rng.random_bool(0.4),
-                    lasts: Duration::from_millis(rng.random_range(50..=3_000)),
-                },
-            )),
+            _ => {
+                let side = (0..nodes + joins).filter(|_| rng.random_bool(0.5)).collect();
+                let one_way = rng.random_bool(0.4);
+                let lasts = Duration::from_millis(rng.random_range(50..=3_000));
+                faults.push((at, Fault::Partition { side, one_way, lasts }));
+            }
         }
     }
     faults.sort_by_key(|(at, _)| *at);
@@ -256,10 +250,9 @@ fn random_requests(
                 },
                 // Squaring favors low numbers, so a few clients send most requests.
                 client: (rng.random::<f64>().powi(2) * clients as f64) as u64,
-                choice: if spread == RequestDistribution::OneNode {
-                    node
-                } else {
-                    rng.random()
+                choice: match spread {
+                    RequestDistribution::OneNode => node,
+                    _ => rng.random(),
                 },
                 hits: rng.random_range(1..=most_hits),
                 stays: if rng.random_bool(0.1) {
