@@ -74,9 +74,8 @@ impl RuleId {
         if tag >> 8 != COMPANION_ID_PREFIX {
             return None;
         }
-        CompanionKind::ALL
-            .into_iter()
-            .find(|kind| *kind as u64 == tag & 0xff)
+        let is_tagged = |kind: &CompanionKind| *kind as u64 == tag & 0xff;
+        CompanionKind::ALL.into_iter().find(is_tagged)
     }
 
     /// Returns whether this ID denotes companion rows, such as refunds, bans or bucket levels, instead of the hits of a window.

@@ -66,17 +66,14 @@ impl fmt::Display for FormEncoded<'_> {
 /// Returns `query` without the parameters called `name`. The others are unchanged.
 #[must_use]
 pub fn without_parameter(query: &str, name: &str) -> String {
-    let others = query
-        .split('&')
-        .filter(|pair| !split_name_value(pair).0.bytes().eq(name.bytes()));
+    let pairs = query.split('&');
+    let others = pairs.filter(|pair| !split_name_value(pair).0.bytes().eq(name.bytes()));
     others.collect::<Vec<_>>().join("&")
 }
 
 fn parse_parameters(query: &str) -> impl Iterator<Item = (FormEncoded<'_>, FormEncoded<'_>)> {
-    query
-        .split('&')
-        .filter(|pair| !pair.is_empty())
-        .map(split_name_value)
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    pairs.map(split_name_value)
 }
 
 fn split_name_value(pair: &str) -> (FormEncoded<'_>, FormEncoded<'_>) {
@@ -85,9 +82,7 @@ fn split_name_value(pair: &str) -> (FormEncoded<'_>, FormEncoded<'_>) {
 }
 
 fn hex_digit_value(digit: u8) -> Option<u8> {
-    char::from(digit)
-        .to_digit(16)
-        .and_then(|value| value.try_into().ok())
+    char::from(digit).to_digit(16)?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -38,10 +38,7 @@ impl KeyHash {
         let mut bytes = [0; 24];
         bytes[..16].copy_from_slice(&self.0.to_le_bytes());
         bytes[16..].copy_from_slice(&resets.to_le_bytes());
-        Self(
-            SipHasher24::new_with_key(b"weir key resets\0")
-                .hash(&bytes)
-                .as_u128(),
-        )
+        let hasher = SipHasher24::new_with_key(b"weir key resets\0");
+        Self(hasher.hash(&bytes).as_u128())
     }
 }

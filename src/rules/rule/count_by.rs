@@ -114,11 +114,8 @@ impl CompositeKey {
             return Err(RuleError(format!("duplicate key `{duplicate}`")));
         }
         if parts.len() > Self::PARTS_MAX {
-            let problem = format!(
-                "too many keys to count by ({}): the maximum is {}",
-                parts.len(),
-                Self::PARTS_MAX
-            );
+            let (count, max) = (parts.len(), Self::PARTS_MAX);
+            let problem = format!("too many keys to count by ({count}): the maximum is {max}");
             return Err(RuleError(problem));
         }
         let basic = parts.iter().filter_map(|part| match part {
@@ -218,9 +215,8 @@ impl CountBy {
 fn unknown_key_error(text: &str) -> RuleError {
     let similarity = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
     let forms = [&CountBy::FORMS[..], &KeyPart::EXTRA_CONFIG_NAMES].concat();
-    let nearest = forms
-        .iter()
-        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    let candidates = forms.iter();
+    let nearest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     let nearest = nearest.filter(|name| similarity(name) > 0.7);
     let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
     let forms = forms.join("`, `");

@@ -122,9 +122,7 @@ fn split_number_and_unit(hits: &str) -> (&str, &str) {
 pub(super) fn parse_number(text: &str) -> Option<u64> {
     let (digits, factor) = match text.strip_suffix(['k', 'K']) {
         Some(digits) => (digits, 1000),
-        None => text
-            .strip_suffix('M')
-            .map_or((text, 1), |digits| (digits, 1_000_000)),
+        None => text.strip_suffix('M').map_or((text, 1), |it| (it, 1_000_000)),
     };
     let is_group = |group: &str| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit());
     let is_thousands = |(at, group): (usize, &str)| is_group(group) && (at == 0 || group.len() == 3);

@@ -156,9 +156,8 @@ impl Rule {
     /// Returns whether the rule has a concurrency limit.
     #[must_use]
     pub fn has_concurrency_limit(&self) -> bool {
-        self.windows
-            .iter()
-            .any(|limit| limit.kind() == LimitKind::Concurrency)
+        let mut kinds = self.windows.iter().map(|limit| limit.kind());
+        kinds.any(|kind| kind == LimitKind::Concurrency)
     }
 
     /// Returns whether the rule has a bucket or a concurrency limit that nodes share through leases, given the cluster's

@@ -19,20 +19,16 @@ impl MicroDollars {
         let mut parts = text.split('$');
         let mut converted = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            if !counts_money
-                || ["concurrent", "queue", "ban "]
-                    .iter()
-                    .any(|kind| text.contains(kind))
-            {
+            let kinds_without_cost = ["concurrent", "queue", "ban "];
+            if !counts_money || kinds_without_cost.iter().any(|kind| text.contains(kind)) {
                 let problem = "`$` is valid only in the `windows`, `rate`, `burst` and `hits` of a rule with `hits.usage: cost`";
                 return Err(RuleError(problem.to_owned()));
             }
             let (amount, rest) = part.split_at(part.find(['/', ' ']).unwrap_or(part.len()));
             let Self(hits) = Self::parse(amount).ok_or_else(|| {
-                RuleError(
-                    "invalid amount: expected dollars with up to 6 decimal places, such as `$200` or `$0.05`"
-                        .to_owned(),
-                )
+                let problem =
+                    "invalid amount: expected dollars with up to 6 decimal places, such as `$200` or `$0.05`";
+                RuleError(problem.to_owned())
             })?;
             converted += &format!("{hits}{rest}");
         }
@@ -57,16 +53,12 @@ impl MicroDollars {
                 let is_decimal = (1..=6).contains(&fraction.len())
                     && fraction.bytes().all(|byte| byte.is_ascii_digit())
                     && whole.ends_with(|last: char| last.is_ascii_digit());
-                (
-                    whole,
-                    format!("{fraction:0<6}").parse().ok().filter(|_| is_decimal)?,
-                )
+                let micros = format!("{fraction:0<6}").parse().ok();
+                (whole, micros.filter(|_| is_decimal)?)
             }
         };
-        parse_number(whole)?
-            .checked_mul(Price::UNIT)?
-            .checked_add(fraction)
-            .map(Self)
+        let whole_micros = parse_number(whole)?.checked_mul(Price::UNIT)?;
+        whole_micros.checked_add(fraction).map(Self)
     }
 }
 

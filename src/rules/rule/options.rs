@@ -104,10 +104,7 @@ impl RuleOptions {
     /// gossip mode.
     #[must_use]
     pub fn mode(&self, mode: SyncMode) -> SyncMode {
-        match self.objection_to(mode) {
-            Some(_) => SyncMode::Gossip,
-            None => mode,
-        }
+        self.objection_to(mode).map_or(mode, |_| SyncMode::Gossip)
     }
 
     /// Returns whether every request costs the rule's fixed number of hits, and the rule is not in shadow mode.
@@ -143,9 +140,7 @@ impl Rule {
         method: &Method,
         headers: &HeaderMap,
     ) -> Hits {
-        let max = smallest
-            .and_then(|hits| u32::try_from(hits).ok())
-            .and_then(Hits::try_new);
+        let max = smallest.and_then(|hits| Hits::try_new(u32::try_from(hits).ok()?));
         let max = max.or_else(|| Hits::try_new(Hits::MAX)).unwrap_or(Hits::ONE);
         let base_hits = route.unwrap_or(self.hits);
         let hits = self.options.hits.by_request(base_hits, max, method, headers);

@@ -52,9 +52,8 @@ impl RequestCostSources {
     /// Returns the response header to remove from the response to the client, if any.
     #[must_use]
     pub fn hidden(&self) -> Option<&HeaderName> {
-        self.response_header
-            .as_ref()
-            .filter(|_| self.hides_response_header)
+        let header = self.response_header.as_ref();
+        header.filter(|_| self.hides_response_header)
     }
 
     /// Returns the cost of a request on arrival, capped at `max`. The cost is `rule`, unless the method or the request header
@@ -90,12 +89,8 @@ impl RequestCostSources {
     /// charged on admission.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {
-        let counts = self.statuses.is_empty()
-            || self
-                .statuses
-                .iter()
-                .any(|range| range.0.contains(&status.as_u16()));
-        if !counts {
+        let has_status = |range: &StatusRange| range.0.contains(&status.as_u16());
+        if !self.statuses.is_empty() && !self.statuses.iter().any(has_status) {
             return 0;
         }
         self.response_header_cost(headers).unwrap_or(hits.get().into())

@@ -71,12 +71,9 @@ impl Selector {
                 one != other
             }
             (Self::Network(_) | Self::Private, Self::Network(_) | Self::Private) => {
-                let overlaps = |one: IpNet| {
-                    other
-                        .networks()
-                        .any(|other| one.contains(&other) || other.contains(&one))
-                };
-                !self.networks().any(overlaps)
+                let overlap = |one: IpNet, other: IpNet| one.contains(&other) || other.contains(&one);
+                let overlaps_other = |one| other.networks().any(|other| overlap(one, other));
+                !self.networks().any(overlaps_other)
             }
             _ => false,
         }

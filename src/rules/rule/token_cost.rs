@@ -67,18 +67,16 @@ impl TokenCost {
 /// Returns whether `model` equals `pattern`, or starts with the text before its final `*`.
 #[must_use]
 pub fn is_model_match(pattern: &str, model: &str) -> bool {
-    pattern
-        .strip_suffix('*')
-        .map_or(pattern == model, |prefix| model.starts_with(prefix))
+    let prefix = pattern.strip_suffix('*');
+    prefix.map_or(pattern == model, |prefix| model.starts_with(prefix))
 }
 
 /// Returns the price of the longest configured prefix of `model`. If no prefix matches, returns the highest configured price
 /// for each kind of token. The returned flag is true if the price was configured for this model, and false if it is a fallback.
 fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
     let mut pattern = String::new();
-    let mut splits = (0..=model.len())
-        .rev()
-        .filter_map(|end| model.split_at_checked(end));
+    let prefix_ends = (0..=model.len()).rev();
+    let mut splits = prefix_ends.filter_map(|end| model.split_at_checked(end));
     let known = splits.find_map(|(prefix, rest)| {
         pattern.replace_range(.., prefix);
         pattern.push('*');
