@@ -28,9 +28,8 @@ impl RuleCounters {
         let rules = limiter.rules();
         let names = rules.iter().map(|(_, rule)| rule.name.as_str());
         let names: HashSet<_> = names.chain([Self::ALL_RULES_LABEL]).collect();
-        counts
-            .admitted_by_rule
-            .retain(|name| names.contains(name.as_str()));
+        let is_current = |name: &String| names.contains(name.as_str());
+        counts.admitted_by_rule.retain(is_current);
         counts.denials.retain(|name| names.contains(name));
         let mut admitted = vec![None; rules.iter().map(|(index, _)| index + 1).max().unwrap_or(0)];
         for (index, rule) in rules.iter() {

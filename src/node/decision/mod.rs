@@ -154,12 +154,11 @@ impl Decider {
         };
         let driver = self.admission_driver(WaitBudget::UNLIMITED);
         let mut admission = driver.begin_admission(decision);
-        match driver.poll_once(self.counts.waits(), charges, &mut admission, now) {
-            Some(slots) => Ok((admission.into_decision(), slots)),
-            None => Err(PendingDecision(PendingStage::WaitingForAdmission(Box::new(
-                admission,
-            )))),
+        if let Some(slots) = driver.poll_once(self.counts.waits(), charges, &mut admission, now) {
+            return Ok((admission.into_decision(), slots));
         }
+        let stage = PendingStage::WaitingForAdmission(Box::new(admission));
+        Err(PendingDecision(stage))
     }
 
     /// Waits within `budget`, and returns the final decision with the request's concurrency slots.

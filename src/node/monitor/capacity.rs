@@ -99,11 +99,9 @@ pub(super) fn detect(
         largest_rule: largest_rule.clone(),
     };
     events.raise_if_increased(table_full, lost_counters);
+    let counts_merged = Problem::CountsMerged { largest_rule };
     for (problem, loss) in [
-        (
-            Problem::CountsMerged { largest_rule },
-            CapacityLoss::EvictedCountMerged,
-        ),
+        (counts_merged, CapacityLoss::EvictedCountMerged),
         (Problem::TooManyWindows, CapacityLoss::WindowRejected),
         (Problem::CountSaturated, CapacityLoss::CountSaturated),
         (Problem::TooManyReplicas, CapacityLoss::ReplicaIgnored),
@@ -114,9 +112,7 @@ pub(super) fn detect(
     }
     events.raise_if_increased(Problem::BansDropped, limiter.ban_stats().dropped);
     events.raise_if_increased(Problem::BucketsDropped, counters.bucket_levels_dropped());
-    let overflowing = decisions
-        .iter()
-        .flat_map(|counts| counts.rules_over_key_capacity(now));
+    let overflowing = decisions.iter().flat_map(|it| it.rules_over_key_capacity(now));
     let rules: BTreeSet<_> = overflowing.collect();
     (!rules.is_empty()).then(|| Problem::KeysOverflow {
         rules: join_names(rules.into_iter()),

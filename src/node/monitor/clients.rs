@@ -17,12 +17,8 @@ impl Monitor {
         // This may scan all token buckets.
         let answered = spawn_blocking(move || {
             let mut answer = monitor.limiter.clients().answer_query(&question, wall_clock());
-            for totals in monitor
-                .sources
-                .decision_counts
-                .iter()
-                .map(|counts| counts.totals())
-            {
+            for counts in &monitor.sources.decision_counts {
+                let totals = counts.totals();
                 answer.admitted_request_total += totals.admitted;
                 answer.denied_request_total += totals.denied;
             }

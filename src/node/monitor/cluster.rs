@@ -153,12 +153,11 @@ impl ClusterState {
 
 impl ExceededLimit {
     fn problem(&self) -> Option<Problem> {
-        (self.mode != SyncMode::Local && self.over_admission_ratio > OVER_ADMISSION_RATIO_MAX).then(|| {
-            Problem::LimitExceeded {
-                rule: self.rule.clone(),
-                period: self.period.clone(),
-                percent: (self.over_admission_ratio * 100.0).round() as u64,
-            }
+        let is_problem = self.mode != SyncMode::Local && self.over_admission_ratio > OVER_ADMISSION_RATIO_MAX;
+        is_problem.then(|| Problem::LimitExceeded {
+            rule: self.rule.clone(),
+            period: self.period.clone(),
+            percent: (self.over_admission_ratio * 100.0).round() as u64,
         })
     }
 }

@@ -84,9 +84,8 @@ impl LeaseStats {
         now: UnixMillis,
     ) -> Self {
         let rules = limiter.rules();
-        let uses_leases = rules
-            .iter()
-            .any(|(_, rule)| rule.mode_in(limiter.mode()) == SyncMode::Gossip);
+        let mut modes = rules.iter().map(|(_, rule)| rule.mode_in(limiter.mode()));
+        let uses_leases = modes.any(|mode| mode == SyncMode::Gossip);
         let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
         let links = health.links.iter().filter(|_| uses_leases);
         let outdated = links.clone().filter(|link| {

@@ -184,9 +184,7 @@ impl Monitor {
         let mut problems = self.lease_stats().problems();
         let decisions = &self.sources.decision_counts;
         problems.extend(capacity::detect(&self.limiter, decisions, &self.problem_set, now));
-        let unenforced = decisions
-            .iter()
-            .flat_map(|counts| counts.unenforced_rules(&rules, now));
+        let unenforced = decisions.iter().flat_map(|it| it.unenforced_rules(&rules, now));
         let unenforced: BTreeSet<_> = unenforced.collect();
         if !unenforced.is_empty() {
             let rules = join_names(unenforced.into_iter());

@@ -20,10 +20,8 @@ pub(super) struct SplitDetector {
 
 impl SplitDetector {
     pub(super) fn count_rejected_datagrams(status: &ClusterStatus) -> u64 {
-        SPLIT_DROP_REASONS
-            .iter()
-            .map(|reason| status.transport.dropped_for(reason))
-            .sum()
+        let reasons = SPLIT_DROP_REASONS.iter();
+        reasons.map(|reason| status.transport.dropped_for(reason)).sum()
     }
 
     /// Records the `total` of rejected datagrams, and returns whether the cluster is split.
