@@ -14,9 +14,8 @@ use crate::kubernetes::KubernetesStatus;
 
 /// Returns the problems that follow from `config` alone.
 pub(super) fn config_problems(config: &Config) -> Arc<Vec<Problem>> {
-    let evasion = config
-        .limit_evasion_warning()
-        .map(|why| Problem::RuleEvadable { why });
+    let evasion = config.limit_evasion_warning();
+    let evasion = evasion.map(|why| Problem::RuleEvadable { why });
     let gap = config.forward_auth_limit_warning();
     let gap = gap.map(|why| Problem::ForwardAuthIncomplete { why });
     Arc::new(evasion.into_iter().chain(gap).collect())
@@ -37,9 +36,8 @@ impl ProblemSources {
         standalone: Option<&Standalone>,
     ) -> MonitorSources {
         let mut sources = MonitorSources::default();
-        sources
-            .decision_counts
-            .push(Arc::clone(self.proxy.decision_counts()));
+        let proxy_counts = Arc::clone(self.proxy.decision_counts());
+        sources.decision_counts.push(proxy_counts);
         let decisions = service.iter().map(|service| Arc::clone(service.decisions()));
         sources.decision_counts.extend(decisions);
         sources.problem_sets.push(Arc::clone(self.proxy.problems()));
@@ -55,11 +53,10 @@ impl ProblemSources {
 
     fn detect(&self) -> Vec<Problem> {
         let proxy = &self.proxy;
-        proxy
-            .problems()
-            .raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
+        let raised = proxy.problems();
+        raised.raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
         if let Some(address) = proxy.detect_untrusted_proxy().map(|address| address.to_string()) {
-            proxy.problems().raise_event(Problem::ProxyNotTrusted { address });
+            raised.raise_event(Problem::ProxyNotTrusted { address });
         }
         let mut problems = Vec::clone(&self.reloads.config_problems.load());
         let reload_error = self.reloads.last_error();

@@ -212,14 +212,10 @@ impl Gateway {
         };
         let previous = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.node_parts
-            .reload_stats
-            .config_problems
-            .store(prepared.problems);
-        let mut announced = self
-            .cluster
-            .set_credentials_digest(prepared.credentials_digest)
-            .await;
+        let stats = &self.node_parts.reload_stats;
+        stats.config_problems.store(prepared.problems);
+        let credentials_digest = prepared.credentials_digest;
+        let mut announced = self.cluster.set_credentials_digest(credentials_digest).await;
         if prepared.digest != previous {
             announced = announced.and(self.cluster.set_config_digest(prepared.digest).await);
         }

@@ -3,6 +3,7 @@
 use std::io;
 
 use anyhow::Context as _;
+use tokio::runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// A signal that stops a node.
@@ -59,9 +60,7 @@ impl ControlSignals {
     /// # Errors
     /// The process has no free file descriptor.
     pub fn heeded() -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_io()
-            .build()?;
+        let runtime = runtime::Builder::new_current_thread().enable_io().build()?;
         let _entered = runtime.enter();
         drop(signal(SignalKind::user_defined2())?);
         Ok(Self {

@@ -25,11 +25,8 @@ pub(super) fn key_fetch_problems(proxy: &ProxyMetrics) -> Vec<Problem> {
             false => Problem::SigningKeysMissing { url, why },
         })
     };
-    proxy
-        .issuer_keys()
-        .iter()
-        .filter_map(|keys| problem(keys))
-        .collect()
+    let caches = proxy.issuer_keys();
+    caches.iter().filter_map(|keys| problem(keys)).collect()
 }
 
 fn truncated_url(keys: &JwksCache) -> String {
@@ -59,25 +56,18 @@ impl SigningKeyReadinessGate {
 /// missing.
 fn peer_has_keys_we_lack(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
     let keys = proxy.issuer_keys();
-    let missing: Vec<_> = keys
-        .iter()
-        .filter(|keys| !keys.has_keys())
-        .map(|keys| truncated_url(keys))
-        .collect();
+    let missing = keys.iter().filter(|keys| !keys.has_keys());
+    let missing: Vec<_> = missing.map(|keys| truncated_url(keys)).collect();
     let (members, unready, problems) = (cluster.members(), cluster.missing(), monitor.peer_problems());
-    let peers = members
-        .iter()
-        .filter(|member| member.is_staying_peer())
-        .map(|member| &member.replica);
-    peers
-        .filter(|peer| unready.get(peer).is_none_or(Vec::is_empty))
-        .any(|peer| {
-            let lacks = |wanted: &String| {
-                let mut reported = problems.get(peer).into_iter().flatten();
-                reported.any(
-                    |problem| matches!(problem, Problem::SigningKeysMissing { url, .. } if url == wanted),
-                )
-            };
-            !missing.iter().all(lacks)
-        })
+    let peers = members.iter().filter(|member| member.is_staying_peer());
+    let peers = peers.map(|member| &member.replica);
+    let mut ready_peers = peers.filter(|peer| unready.get(peer).is_none_or(Vec::is_empty));
+    ready_peers.any(|peer| {
+        let lacks = |wanted: &String| {
+            let mut reported = problems.get(peer).into_iter().flatten();
+            reported
+                .any(|problem| matches!(problem, Problem::SigningKeysMissing { url, .. } if url == wanted))
+        };
+        !missing.iter().all(lacks)
+    })
 }

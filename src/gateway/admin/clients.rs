@@ -41,10 +41,9 @@ impl ClientAdmin for NodeParts {
     }
 
     fn resolve_key(&self, rule: &Rule, request: &ResetRequest) -> Result<KeyHash, AdminError> {
+        let both_given = "specify either `client` or `key`, not both";
         match (&request.key, &request.client) {
-            (Some(_), Some(_)) => Err(AdminError::Invalid(
-                "specify either `client` or `key`, not both".to_owned(),
-            )),
+            (Some(_), Some(_)) => Err(AdminError::Invalid(both_given.to_owned())),
             (Some(key), None) => parse_key(key),
             (None, Some(name)) => self.key_for_client_name(rule, name),
             (None, None) => self.key_via_ratelimit_service(rule, None),
@@ -89,16 +88,12 @@ impl ClientAdmin for NodeParts {
     }
 
     async fn request_counts(&self) -> NodeTraffic {
-        let PeerReply {
-            admitted_request_total: admitted,
-            denied_request_total: denied,
-            ..
-        } = self.monitor.answer_survey(SurveyQuery::default()).await;
+        let reply = self.monitor.answer_survey(SurveyQuery::default()).await;
         NodeTraffic {
             node_id: self.replica.node.to_string(),
             generation: self.replica.generation.0,
-            admitted,
-            denied,
+            admitted: reply.admitted_request_total,
+            denied: reply.denied_request_total,
         }
     }
 

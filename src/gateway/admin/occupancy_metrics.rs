@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use weir_core::decide::Limiter;
-use weir_core::{LimitKind, UnixMillis};
+use weir_core::{LimitKind, Rule, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
 
@@ -104,9 +104,8 @@ impl OccupancyGauges {
 /// Returns a name and a zero count for each rule with a limit that satisfies `is_wanted`, keyed by rule index.
 fn zero_counts(limiter: &Limiter, is_wanted: fn(LimitKind) -> bool) -> HashMap<usize, (String, u64)> {
     let rules = limiter.rules();
-    let wanted = rules
-        .iter()
-        .filter(|(_, rule)| rule.windows.iter().any(|limit| is_wanted(limit.kind())));
+    let has_wanted_limit = |rule: &Rule| rule.windows.iter().any(|limit| is_wanted(limit.kind()));
+    let wanted = rules.iter().filter(|(_, rule)| has_wanted_limit(rule));
     let counts = wanted.map(|(index, rule)| (index, (rule.name.clone(), 0)));
     counts.collect()
 }

@@ -23,9 +23,8 @@ const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 impl NodeParts {
     /// Returns whether the rules from Kubernetes have arrived, if any are expected.
     pub(crate) fn has_received_rules(&self) -> bool {
-        self.kubernetes
-            .as_ref()
-            .is_none_or(KubernetesStatus::has_applied_translation)
+        let kubernetes = self.kubernetes.as_ref();
+        kubernetes.is_none_or(KubernetesStatus::has_applied_translation)
     }
 
     /// Waits until [`NodeParts::has_received_rules`].
@@ -69,12 +68,9 @@ impl NodeParts {
                 join_names(peers.iter().map(|peer| peer.node.to_string()))
             )),
         }
-        let is_split = |problem: &Problem| {
+        let is_split = |it: &Problem| {
             use Problem::{Alone, DuplicateNodeId, GossipRejected, NodeSilent};
-            matches!(
-                problem,
-                NodeSilent { .. } | Alone | GossipRejected | DuplicateNodeId
-            )
+            matches!(it, NodeSilent { .. } | Alone | GossipRejected | DuplicateNodeId)
         };
         let describe = |problem: Problem| problem.finding("this node").problem;
         gaps.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));

@@ -39,11 +39,8 @@ impl ReloadStats {
 
     /// Returns the number of reloads for each outcome, paired with the outcome's metric label.
     pub(crate) fn counts_by_outcome(&self) -> Vec<(&'static str, u64)> {
-        let counts = [
-            ("applied", &self.applied_count),
-            ("refused", &self.rejected_count),
-        ];
-        let loaded = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
-        loaded.to_vec()
+        let applied = self.applied_count.load(Relaxed);
+        let refused = self.rejected_count.load(Relaxed);
+        vec![("applied", applied), ("refused", refused)]
     }
 }

@@ -46,10 +46,8 @@ impl EndpointPublisher {
     pub(super) fn publish(&self, objects: &Objects) {
         let active: BTreeSet<String> = {
             let in_use = self.targets_in_use();
-            let stages = in_use
-                .in_applied_configs
-                .iter()
-                .chain([&in_use.in_translated_config, &in_use.in_loading_config]);
+            let applied = in_use.in_applied_configs.iter();
+            let stages = applied.chain([&in_use.in_translated_config, &in_use.in_loading_config]);
             stages.flat_map(|targets| targets.iter().cloned()).collect()
         };
         let mut addresses = endpoints_with(objects, &active);

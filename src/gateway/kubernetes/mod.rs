@@ -182,7 +182,7 @@ impl KubernetesWatcher {
         let access = ClientConfig::infer().await;
         let access = access.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         let namespace = access.namespace().to_owned();
-        let objects = Arc::new(KubernetesState {
+        let state = Arc::new(KubernetesState {
             translated_config: ArcSwapOption::empty(),
             file_config: ArcSwap::from_pointee(config.clone()),
             pending_reload: ArcSwapOption::empty(),
@@ -206,22 +206,19 @@ impl KubernetesWatcher {
             cache_file: kubernetes.copy.clone(),
             timing: Timing::default(),
         };
-        let state = Arc::clone(&objects);
+        let controller_state = Arc::clone(&state);
         let referenced = move |objects: &Objects| references(objects, &initial);
         let handle = start_controller(settings, referenced, move |objects| {
-            let mut current = controller_options(&state.file_config.load(), &namespace);
+            let mut current = controller_options(&controller_state.file_config.load(), &namespace);
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.
             if limiter.mode() == SyncMode::Bounded {
                 current.mode = SyncMode::Bounded.to_string();
             }
-            state.reconcile(&objects, current)
+            controller_state.reconcile(&objects, current)
         });
         let handle = handle.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
-        Ok(Self {
-            state: objects,
-            handle,
-        })
+        Ok(Self { state, handle })
     }
 
     pub(super) fn state(&self) -> Arc<KubernetesState> {

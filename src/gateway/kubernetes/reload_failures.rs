@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::slice;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use weir_config::Config;
@@ -55,9 +56,8 @@ impl ReloadBlockers {
     /// Adds the causes of rejected reloads to `options`.
     pub(super) fn apply_to(&self, options: &mut Options) {
         let state = self.state();
-        options
-            .reserved_ports
-            .extend(state.ports_in_use.iter().map(SocketAddr::port));
+        let ports = state.ports_in_use.iter().map(SocketAddr::port);
+        options.reserved_ports.extend(ports);
         options.has_system_roots = !state.lacks_system_root_cas;
     }
 
@@ -65,11 +65,7 @@ impl ReloadBlockers {
     pub(super) fn rules_with_conflicting_overrides(&self, config: &Config) -> BTreeSet<String> {
         let mut overrides = self.limiter.live_windows();
         let mode = self.limiter.mode();
-        overrides.retain(|one| {
-            config
-                .override_conflict(std::slice::from_ref(one), mode)
-                .is_some()
-        });
+        overrides.retain(|one| config.override_conflict(slice::from_ref(one), mode).is_some());
         let names = overrides.iter().map(|(name, _)| name.clone()).collect();
         self.state().conflicting_overrides = overrides;
         names
@@ -80,9 +76,8 @@ impl ReloadBlockers {
         let live = self.limiter.live_windows();
         let mut state = self.state();
         let before = state.ports_in_use.len();
-        state
-            .ports_in_use
-            .retain(|address| sockets::probe(*address).is_err());
+        let is_in_use = |address: &SocketAddr| sockets::probe(*address).is_err();
+        state.ports_in_use.retain(is_in_use);
         state.ports_in_use.len() < before || state.conflicting_overrides.iter().any(|one| !live.contains(one))
     }
 

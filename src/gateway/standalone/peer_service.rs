@@ -62,12 +62,11 @@ impl PeerSearch {
             None => false,
         };
         let has_same_name = pod.workload.as_deref() == Some(conventional);
+        let conventional_address = pod.service_address(conventional, grpc_port);
         Self {
             candidate_services: pod.candidate_services(conventional, grpc_port),
             skips_verification: false,
-            default_service: pod
-                .service_address(conventional, grpc_port)
-                .filter(|_| has_same_name),
+            default_service: conventional_address.filter(|_| has_same_name),
             may_use_default_service: may_be_conventional,
             pod: Some((Arc::clone(pod), grpc_port)),
         }
