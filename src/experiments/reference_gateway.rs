@@ -155,21 +155,15 @@ impl RedisCounter {
         window: UnixMillis,
     ) -> anyhow::Result<bool> {
         let path = request.uri().path();
-        let client = request
-            .headers()
-            .get(CLIENT_HEADER)
-            .context("missing client header")?
-            .to_str()?;
+        let client = request.headers().get(CLIENT_HEADER);
+        let client = client.context("missing client header")?.to_str()?;
         // The upstream address is unique to this comparison, so comparisons on the same Redis server share no keys.
         let key = format!("weir-compare:{upstream}:{path}:{client}:{}", window.0);
         let lifetime = self.limit.period.nominal() + COUNTER_EXPIRY_GRACE;
         let mut connection = self.connection.clone();
-        let hits: u64 = self
-            .increment_script
-            .key(key)
-            .arg(u64::try_from(lifetime.as_millis())?)
-            .invoke_async(&mut connection)
-            .await?;
+        let mut increment = self.increment_script.key(key);
+        increment.arg(u64::try_from(lifetime.as_millis())?);
+        let hits: u64 = increment.invoke_async(&mut connection).await?;
         Ok(hits <= self.limit.limit.hits())
     }
 }

@@ -59,48 +59,35 @@ fn result_table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
             "worst client, ratio to that limiter",
         )
     };
-    let peak = outcome
-        .upstream_peak
-        .map(|peak| ("worst client, peak at the upstream", peak.to_string()));
+    let peak_label = "worst client, peak at the upstream";
+    let peak = outcome.upstream_peak.map(|peak| (peak_label, peak.to_string()));
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let times = report.convergence_ms;
     let [p50, p99] = [times.map(|it| it.p50), times.map(|it| it.p99)].map(format_millis);
+    let pattern = format!("{}, clients: {}", report.pattern, report.clients);
     let rows = [
         ("nodes", report.nodes.to_string()),
         ("mode", report.mode.to_string()),
-        (
-            "pattern",
-            format!("{}, clients: {}", report.pattern, report.clients),
-        ),
+        ("pattern", pattern),
         ("limit", limit.to_string()),
         ("offered", report.offered.to_string()),
         ("admitted", report.admitted.to_string()),
         (ratio, format!("{:.4}", report.ratio)),
         (worst, format!("{:.4}", report.worst_ratio)),
     ];
+    let byte_rate = format!("{:.0}", report.bytes_per_node_per_second);
+    let datagram_rate = format!("{:.0}", report.datagrams_per_node_per_second);
+    let datagrams_per_request = format!("{:.2}", report.datagrams_per_request);
     let overhead = [
         ("convergence near the limit, p50", p50),
         ("convergence near the limit, p99", p99),
-        (
-            "bytes per node per second",
-            format!("{:.0}", report.bytes_per_node_per_second),
-        ),
-        (
-            "datagrams per node per second",
-            format!("{:.0}", report.datagrams_per_node_per_second),
-        ),
-        (
-            "datagrams per request",
-            format!("{:.2}", report.datagrams_per_request),
-        ),
+        ("bytes per node per second", byte_rate),
+        ("datagrams per node per second", datagram_rate),
+        ("datagrams per request", datagrams_per_request),
     ];
-    for (label, value) in rows
-        .into_iter()
-        .chain(peak)
-        .chain(overhead)
-        .chain(wait_time_table_rows(report))
-    {
+    let rows = rows.into_iter().chain(peak).chain(overhead);
+    for (label, value) in rows.chain(wait_time_table_rows(report)) {
         table.add_row([label.to_owned(), value]);
     }
     if let Some(column) = table.column_mut(1) {

@@ -22,10 +22,8 @@ use crate::local_cluster::wait_for_interrupt;
 pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     validate_args(args)?;
     let ((modes, omitted), token) = (select_modes(args)?, args.token());
-    for reason in omitted
-        .into_iter()
-        .chain(ineffective_flag_warnings(args).map(str::to_owned))
-    {
+    let warnings = ineffective_flag_warnings(args).map(str::to_owned);
+    for reason in omitted.into_iter().chain(warnings) {
         writeln!(io::stderr(), "weir: {reason}")?;
     }
     let previous = match &args.admin {

@@ -14,7 +14,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::args::CompareArgs;
 use super::fault::{self, Fault};
-use super::gossip_traffic::{self, GossipSample};
+use super::gossip_traffic::{self, GossipSample, rate_per_second};
 use super::load_generator::{LoadGenerator, RequestOutcome, RequestRecord};
 use super::plan::{ComparedMode, Pattern, ScheduledRequest, Traffic, first_window, measured_windows};
 use super::probes::{Latencies, convergence, measure_latencies};
@@ -242,6 +242,7 @@ async fn measure(
         gossip_samples: gossip?,
     };
     let seconds = args.limit.period.nominal().as_secs_f64();
+    let samples = &details.gossip_samples;
     Ok(Some(ModeResult {
         mode: contestant,
         pattern: args.pattern,
@@ -257,12 +258,8 @@ async fn measure(
         latency_ms: Percentiles::from_times(&mut details.latencies.added_by_limit),
         limited_ms: Percentiles::from_times(&mut details.latencies.with_limit),
         unlimited_ms: Percentiles::from_times(&mut details.latencies.without_limit),
-        gossip_bytes_per_second: gossip_traffic::rate_per_second(&details.gossip_samples, |sample| {
-            sample.sent_bytes_total
-        }),
-        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip_samples, |sample| {
-            sample.sent_datagrams_total
-        }),
+        gossip_bytes_per_second: rate_per_second(samples, |sample| sample.sent_bytes_total),
+        gossip_datagrams_per_second: rate_per_second(samples, |sample| sample.sent_datagrams_total),
         convergence_ms: Percentiles::from_times(&mut details.convergence),
         faults: faults?,
         details,
@@ -362,9 +359,7 @@ async fn inject_faults(
     for (at, step) in steps {
         sleep_until(begin + at).await;
         match step {
-            FaultAction::SetPartitioned(is_partitioned) => relay
-                .into_iter()
-                .for_each(|relay| relay.set_partitioned(is_partitioned)),
+            FaultAction::SetPartitioned(is_on) => relay.into_iter().for_each(|it| it.set_partitioned(is_on)),
             FaultAction::KillNode(name) => {
                 processes.kill_by_name(name).await?;
                 observed.push(format!("{name} was killed"));

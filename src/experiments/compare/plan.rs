@@ -148,13 +148,11 @@ impl fmt::Display for Pattern {
 impl FromStr for ComparedMode {
     type Err = RuleError;
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        if text == "redis" {
-            return Ok(Self::Redis);
-        }
-        if text == "eventual" {
-            return Ok(Self::Eventual);
-        }
-        let mode = text.parse().map(Self::Mode);
+        let mode = match text {
+            "redis" => Ok(Self::Redis),
+            "eventual" => Ok(Self::Eventual),
+            _ => text.parse().map(Self::Mode),
+        };
         mode.map_err(|RuleError(error)| RuleError(format!("{error}, or `eventual` or `redis`")))
     }
 }

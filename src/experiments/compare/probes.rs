@@ -104,9 +104,8 @@ async fn time_request(
 pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
     let end = Instant::now() + CONVERGENCE_PROBE_TIME;
     let services = nodes.iter().map(|node| {
-        node.ratelimit_address
-            .as_deref()
-            .context("the node does not expose the rate limit service")
+        let address = node.ratelimit_address.as_deref();
+        address.context("the node does not expose the rate limit service")
     });
     let services: Vec<_> = services.collect::<Result<_, _>>()?;
     let mut clients = clients_for(services)?;

@@ -56,7 +56,7 @@ impl Relay {
         }
         let local_addresses = sockets.iter().map(UdpSocket::local_addr);
         let advertised = local_addresses.collect::<Result<_, _>>()?;
-        let links = Arc::new(RelayState {
+        let state = Arc::new(RelayState {
             node_addresses: nodes,
             sockets,
             loss_rate: loss,
@@ -64,17 +64,12 @@ impl Relay {
             datagram_counts: Default::default(),
         });
         let mut tasks = JoinSet::new();
-        for (index, seed) in (0..links.node_addresses.len()).zip(seed..) {
-            let links = Arc::clone(&links);
-            tasks.spawn(async move { links.forward_to(index, StdRng::seed_from_u64(seed)).await });
+        for (index, seed) in (0..state.node_addresses.len()).zip(seed..) {
+            let state = Arc::clone(&state);
+            tasks.spawn(async move { state.forward_to(index, StdRng::seed_from_u64(seed)).await });
         }
-        Ok((
-            Self {
-                state: links,
-                _tasks: tasks,
-            },
-            advertised,
-        ))
+        let relay = Self { state, _tasks: tasks };
+        Ok((relay, advertised))
     }
 
     /// Starts or ends a partition between the two halves of the nodes.

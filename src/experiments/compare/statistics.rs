@@ -41,9 +41,8 @@ impl AdmissionStats {
         let mut counts: BTreeMap<(UnixMillis, u32), ClientCounts> = BTreeMap::new();
         let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window_start);
         for request_record in exchanges.iter().filter(counted) {
-            let count = counts
-                .entry((request_record.window_start, request_record.client_index))
-                .or_default();
+            let window_and_client = (request_record.window_start, request_record.client_index);
+            let count = counts.entry(window_and_client).or_default();
             count.offered += 1;
             count.admitted += u64::from(request_record.outcome == RequestOutcome::Admitted);
             count.exact_limiter_admitted = count.offered.min(limit);

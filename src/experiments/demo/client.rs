@@ -79,9 +79,8 @@ impl DemoClient {
 }
 
 async fn fetch(connection: &mut Client, path: &str, headers: &HeaderMap) -> anyhow::Result<NodeResponse> {
-    let response = connection
-        .request(Method::GET, path, headers.clone(), Bytes::new())
-        .await?;
+    let request = connection.request(Method::GET, path, headers.clone(), Bytes::new());
+    let response = request.await?;
     NodeResponse::parse(&response)
         .with_context(|| format!("invalid response from http://{}", connection.authority()))
 }
@@ -93,10 +92,8 @@ impl NodeResponse {
             bail!("expected 200 or 429, got {status}: {}", response.excerpt());
         }
         let text = |name: &str| {
-            let value = response
-                .header(name)
-                .with_context(|| format!("{status} response is missing the `{name}` header"))?;
-            anyhow::Ok(value.to_owned())
+            let value = response.header(name).map(str::to_owned);
+            value.with_context(|| format!("{status} response is missing the `{name}` header"))
         };
         let mut header_names = response.headers.keys();
         let window_name = header_names.find_map(|name| name.as_str().strip_prefix(REMAINING_HEADER_PREFIX));

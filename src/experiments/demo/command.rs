@@ -54,19 +54,19 @@ pub(super) struct DemoPlan {
 
 impl DemoPlan {
     fn new(args: &DemoArgs) -> anyhow::Result<Self> {
-        let (nodes, limit) = (args.nodes, args.limit);
+        let (node_count, limit) = (args.nodes, args.limit);
         ensure!(
             limit.is_window(),
             "the demo shows only windows, not `{limit}`: use a --limit such as `5/minute`, or run `weir compare` \
              for a token bucket or concurrency limit"
         );
         let scenarios = [Pattern::Sequential, Pattern::Burst]
-            .map(|pattern| MODES.map(|mode| Scenario::new(mode, pattern, nodes, limit)))
+            .map(|pattern| MODES.map(|mode| Scenario::new(mode, pattern, node_count, limit)))
             .concat();
         for scenario in &scenarios {
             ensure!(
                 scenario.request_count <= REQUESTS_PER_MODE_MAX,
-                "a limit of {} on {nodes} nodes requires {} requests per mode, but the demo sends at most \
+                "a limit of {} on {node_count} nodes requires {} requests per mode, but the demo sends at most \
                  {REQUESTS_PER_MODE_MAX} to finish within {DEMO_TIMEOUT:?}: use a smaller limit",
                 scenario.limit.limit.hits(),
                 scenario.request_count
@@ -81,7 +81,7 @@ impl DemoPlan {
             );
         }
         Ok(Self {
-            node_count: nodes,
+            node_count,
             scenarios,
         })
     }
@@ -132,9 +132,8 @@ impl Scenario {
                 Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
                     let requests = usize::try_from(self.request_count)?;
-                    DemoClient::new(&identity, &cluster.nodes, &self.name(), requests)?
-                        .send_burst()
-                        .await?
+                    let client = DemoClient::new(&identity, &cluster.nodes, &self.name(), requests)?;
+                    client.send_burst().await?
                 }
             };
             let received = upstream.request_count().await? - before;
@@ -170,9 +169,8 @@ impl Scenario {
         for number in 1..=self.request_count {
             let response = client.send().await?;
             report.print_response(number, &response)?;
-            let same_window = responses
-                .first()
-                .is_none_or(|first| first.window_start == response.window_start);
+            let first = responses.first();
+            let same_window = first.is_none_or(|first| first.window_start == response.window_start);
             responses.push(response);
             if !same_window {
                 break;

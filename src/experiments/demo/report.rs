@@ -107,11 +107,8 @@ impl<W: Write> ReportPrinter<W> {
             let name = &response.window_name;
             self.print_line(format_args!("   #  node  status  X-RateLimit-Remaining-{name}"))?;
         }
-        let (node, status, remaining) = (
-            &response.node_id,
-            response.status.as_u16(),
-            &response.remaining_hits,
-        );
+        let (node, remaining) = (&response.node_id, &response.remaining_hits);
+        let status = response.status.as_u16();
         self.print_line(format_args!("{number:>4}  {node:<4}  {status} {remaining:>5}"))
     }
 

@@ -209,10 +209,8 @@ impl Node {
     }
 
     async fn has_shares(&self) -> anyhow::Result<bool> {
-        let view: Value = Client::new(&self.admin_address)?
-            .get("/v1/roster")
-            .await?
-            .json()?;
+        let mut client = Client::new(&self.admin_address)?;
+        let view: Value = client.get("/v1/roster").await?.json()?;
         let shares = view["shares"].as_array().map_or(&[][..], Vec::as_slice);
         Ok(!shares.is_empty() && shares.iter().all(|share| share["members"].is_u64()))
     }

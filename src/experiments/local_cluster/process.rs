@@ -82,9 +82,8 @@ impl Processes {
         }
         #[cfg(target_os = "linux")]
         kill_on_parent_exit(&mut command);
-        let mut child = command
-            .spawn()
-            .with_context(|| format!("failed to start {name}"))?;
+        let child = command.spawn();
+        let mut child = child.with_context(|| format!("failed to start {name}"))?;
         let log = OutputTail::default();
         let (sender, lines) = mpsc::channel(RETAINED_LOG_LINES_MAX);
         if let Some(stdout) = child.stdout.take() {

@@ -9,11 +9,7 @@ pub(crate) async fn wait_for_interrupt() -> anyhow::Error {
         let is_nohup = ignores_hangup();
         let mut terminate = signal(SignalKind::terminate())?;
         let mut quit = signal(SignalKind::quit())?;
-        let mut hangup = if is_nohup {
-            None
-        } else {
-            Some(signal(SignalKind::hangup())?)
-        };
+        let mut hangup = (!is_nohup).then(|| signal(SignalKind::hangup())).transpose()?;
         let hung_up = async {
             match &mut hangup {
                 Some(hangup) => hangup.recv().await,

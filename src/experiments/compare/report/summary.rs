@@ -71,19 +71,15 @@ impl Comparison {
 
 /// Returns the table cells of one run, in the order of [`Comparison::column_names`].
 pub(crate) fn result_row(run: &ModeResult) -> Vec<String> {
-    named_result_cells(run)
-        .into_iter()
-        .map(|(_, cell)| cell)
-        .collect()
+    let cells = named_result_cells(run);
+    cells.into_iter().map(|(_, cell)| cell).collect()
 }
 
 fn named_result_cells(run: &ModeResult) -> Vec<(&'static str, String)> {
     let tally = &run.tally;
     let both = |times: Option<Percentiles>| {
-        times.map_or_else(
-            || "–".to_owned(),
-            |times| format!("{:.2} / {:.2}", times.p50, times.p99),
-        )
+        let text = times.map(|times| format!("{:.2} / {:.2}", times.p50, times.p99));
+        text.unwrap_or_else(|| "–".to_owned())
     };
     let rate = |rate: Option<f64>, divisor: f64| {
         rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / divisor))
@@ -102,10 +98,8 @@ fn named_result_cells(run: &ModeResult) -> Vec<(&'static str, String)> {
         ("over-admitted", tally.over_admission.to_string()),
         ("under-admitted", tally.under_admission.to_string()),
     ];
-    cells.extend(
-        run.upstream_peak
-            .map(|peak| ("peak at the upstream", peak.to_string())),
-    );
+    let peak_cell = |peak: u64| ("peak at the upstream", peak.to_string());
+    cells.extend(run.upstream_peak.map(peak_cell));
     cells.extend([
         ("added latency p50/p99 ms", both(run.latency_ms)),
         ("gossip kB/s", rate(run.gossip_bytes_per_second, 1_000.0)),
