@@ -18,11 +18,8 @@ use weir_experiments::{compare, demo, echo, reference_gateway, sim};
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
     let is_ratelimit = ratelimit_detection::is_ratelimit_invocation(words, environment::is_variable_set);
-    if is_ratelimit
-        || words
-            .get(1)
-            .is_some_and(|word| word == "run" || word == "ratelimit")
-    {
+    let starts_node = |word: &OsString| word == "run" || word == "ratelimit";
+    if is_ratelimit || words.get(1).is_some_and(starts_node) {
         // Install the signal handlers early, so that a signal cannot end the node during argument parsing. Errors are ignored,
         // because the command repeats this call and reports any failure.
         drop(weir_gateway::ControlSignals::heeded());
@@ -72,7 +69,6 @@ pub fn run(cli: Cli) -> ExitCode {
 
 fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime
-        .context("failed to start the async runtime")?
-        .block_on(command)
+    let runtime = runtime.context("failed to start the async runtime")?;
+    runtime.block_on(command)
 }

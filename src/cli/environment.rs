@@ -20,9 +20,8 @@ pub(crate) fn variable_value(name: &str) -> Option<String> {
 
 fn host_name() -> Option<String> {
     let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-    let name = kernel
-        .map(|name| name.trim().to_owned())
-        .filter(|name| !name.is_empty());
+    let name = kernel.map(|name| name.trim().to_owned());
+    let name = name.filter(|name| !name.is_empty());
     name.or_else(|| variable_value("HOSTNAME"))
 }
 
@@ -36,9 +35,8 @@ pub(crate) const SECRET_SOURCES: SecretSources<'static> = SecretSources {
 pub(crate) fn read_secret_file(variable: &str) -> anyhow::Result<Option<String>> {
     let variable = format!("{variable}_FILE");
     let secret = variable_value(&variable).map(|path| SECRET_SOURCES.read_file(Path::new(&path)));
-    secret
-        .transpose()
-        .map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))
+    let secret = secret.transpose();
+    secret.map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))
 }
 
 /// Returns whether the environment variable `name` has a value.

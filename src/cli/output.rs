@@ -2,9 +2,18 @@
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
+use std::process::ExitCode;
 
 use anyhow::Context as _;
 use weir_core::text::{sanitize_json, sanitize_lines};
+
+/// The exit code of a command that either succeeds or fails.
+pub(crate) fn exit_code_for(is_success: bool) -> ExitCode {
+    match is_success {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    }
+}
 
 /// Prints `text` with control characters escaped and no added newline. A broken pipe, as with `head`, is not an error.
 ///

@@ -51,14 +51,13 @@ impl Args for RatelimitArgs {
                 "gRPC address that reaches any node, for peer discovery, or `off` [default: the Service that \
                  leads to this node; off with --seed or --dns]",
             );
+        let is_unsupported = |flag: &str| UNSUPPORTED_FLAGS.contains(&flag);
+        let hide_unsupported = |arg: Arg| match arg.get_long().is_some_and(is_unsupported) {
+            true => arg.hide(true),
+            false => arg,
+        };
         let command = RunArgs::augment_args(command).arg(peer_service);
-        command
-            .mut_args(
-                |arg| match arg.get_long().is_some_and(|flag| UNSUPPORTED_FLAGS.contains(&flag)) {
-                    true => arg.hide(true),
-                    false => arg,
-                },
-            )
+        command.mut_args(hide_unsupported)
             .mut_arg("gossip", |arg| {
                 arg.help("UDP address for gossip [default: GRPC_HOST, port 7946 or a free one]")
             })
@@ -104,8 +103,8 @@ impl RatelimitArgs {
 }
 
 fn parse_peer_service(text: &str) -> Result<String, &'static str> {
-    let is_address = text
-        .rsplit_once(':')
+    let parts = text.rsplit_once(':');
+    let is_address = parts
         .is_some_and(|(host, port)| !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok());
     let is_valid = is_address || ["", "off"].contains(&text);
     is_valid

@@ -158,12 +158,8 @@ impl fmt::Debug for RunArgs {
             arguments.any(|argument| argument.flag == Some(flag) && argument.is_secret)
         };
         let mut fields = f.debug_struct("RunArgs");
-        for FlagSpec {
-            field_name: name,
-            flag,
-            ..
-        } in FIELDS
-        {
+        for field in FIELDS {
+            let (name, flag) = (field.field_name, field.flag);
             match self.given(flag) {
                 texts if texts.is_empty() || !is_secret(flag) => fields.field(name, &texts),
                 _ => fields.field(name, &"(redacted)"),

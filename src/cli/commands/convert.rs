@@ -8,7 +8,7 @@ use weir_config::FILE_BYTES_MAX;
 
 use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
-use crate::output::print_err;
+use crate::output::{exit_code_for, print_err};
 
 /// Writes the converted configuration to `--output` or standard output. Writes the unsupported features and the route summary
 /// to standard error.
@@ -44,9 +44,5 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
     }
     conversion.findings.iter().for_each(print_err);
     print_err(&summary);
-    Ok(if args.strict && summary.closed_count() > 0 {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    Ok(exit_code_for(!args.strict || summary.closed_count() == 0))
 }

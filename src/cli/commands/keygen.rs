@@ -37,11 +37,8 @@ fn print_api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
     if args.stdin {
         let mut key = String::new();
         let bytes_max = CREDENTIAL_BYTES_MAX as u64 + 2;
-        io::stdin()
-            .lock()
-            .take(bytes_max)
-            .read_to_string(&mut key)
-            .context("failed to read the key from standard input")?;
+        let read = io::stdin().lock().take(bytes_max).read_to_string(&mut key);
+        read.context("failed to read the key from standard input")?;
         let key = key.strip_suffix('\n').unwrap_or(&key);
         if !(1..=CREDENTIAL_BYTES_MAX).contains(&key.len()) || key.contains('\n') {
             bail!("invalid key on standard input: expected one line of 1 to {CREDENTIAL_BYTES_MAX} bytes");

@@ -25,10 +25,8 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     // Install the signal handlers first, because a SIGHUP may arrive while a large configuration is loading.
     let hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
     // Record the state of the files before reading them, so that no later change is missed.
-    let kong_paths = args
-        .kong
-        .iter()
-        .flat_map(|path| kong_files(path).unwrap_or_default());
+    let kong_paths = args.kong.iter();
+    let kong_paths = kong_paths.flat_map(|path| kong_files(path).unwrap_or_default());
     let file = FileDigests::at(args.config.iter().cloned().chain(kong_paths));
     let had_settings = AtomicBool::new(false);
     let loaded = match args.reload(&had_settings) {
@@ -50,8 +48,8 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         weir_telemetry::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
-    let load: ConfigLoader = Arc::new(move || args.reload(&had_settings).map(into_config));
-    Gateway::run_with_signals(config, &ConfigSource { loader: load, file }, hangups).map(exit_code)
+    let loader: ConfigLoader = Arc::new(move || args.reload(&had_settings).map(into_config));
+    Gateway::run_with_signals(config, &ConfigSource { loader, file }, hangups).map(exit_code)
 }
 
 pub(crate) fn exit_code(ending: ShutdownOutcome) -> ExitCode {

@@ -72,9 +72,8 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
 async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
     let mut node = args.node.client()?;
     let mut fetch_page = async |cursor: Option<String>| {
-        let page: Option<UsagePage> = node
-            .get_if_supported(&usage_api_path(args, cursor.as_deref()))
-            .await?;
+        let path = usage_api_path(args, cursor.as_deref());
+        let page: Option<UsagePage> = node.get_if_supported(&path).await?;
         page.ok_or_else(|| unsupported("usage reports"))
     };
     let mut all = fetch_page(None).await?;
@@ -94,11 +93,8 @@ fn is_key_hash(text: &str) -> bool {
 
 fn usage_api_path(args: &UsageArgs, cursor: Option<&str>) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
-    query.extend_pairs([
-        ("rule", &*args.rule),
-        ("window", &args.window),
-        ("limit", &PAGE_ROWS.to_string()),
-    ]);
+    query.extend_pairs([("rule", &args.rule), ("window", &args.window)]);
+    query.append_pair("limit", &PAGE_ROWS.to_string());
     query.extend_pairs(args.period.as_deref().map(|period| ("period", period)));
     query.extend_pairs(args.client.as_deref().map(|client| ("client", client)));
     query.extend_pairs(cursor.map(|cursor| ("cursor", cursor)));
@@ -130,15 +126,8 @@ fn as_table(rows: &[UsageRow], units: &RuleUnits) -> String {
 
 fn csv_line(row: &UsageRow) -> String {
     let tier = row.tier.as_deref().unwrap_or_default();
-    let texts = [
-        &*row.rule,
-        &row.client,
-        tier,
-        &row.period,
-        &row.window_start,
-        &row.window_end,
-    ]
-    .map(csv_field);
+    let (start, end) = (&row.window_start, &row.window_end);
+    let texts = [&*row.rule, &row.client, tier, &row.period, start, end].map(csv_field);
     format!("{},{},{}\n", texts.join(","), row.used, row.limit)
 }
 

@@ -60,17 +60,13 @@ pub(crate) fn list_config_files(path: &Path) -> Result<Vec<PathBuf>, ConfigError
     let mut list_config_files = Vec::from_iter(listed.iter().map(std::fs::DirEntry::path));
     list_config_files.retain(is_configuration);
     list_config_files.sort_unstable();
+    let no_files = "the directory contains no .yaml, .yml or .json files";
     match list_config_files.len() {
-        0 => Err(file_error(
-            &name,
-            "the directory contains no .yaml, .yml or .json files",
-            "",
-        )),
+        0 => Err(file_error(&name, no_files, "")),
         1..=FILES_MAX => Ok(list_config_files),
-        more => Err(file_error(
-            &name,
-            format!("too many files ({more}): the maximum is {FILES_MAX}"),
-            "merge them with `deck file merge`",
-        )),
+        more => {
+            let problem = format!("too many files ({more}): the maximum is {FILES_MAX}");
+            Err(file_error(&name, problem, "merge them with `deck file merge`"))
+        }
     }
 }

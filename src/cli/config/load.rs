@@ -167,13 +167,12 @@ impl RunArgs {
             ("concurrent", &concurrent),
             ("by", &count_by),
         ];
-        let keys = keys
-            .into_iter()
-            .filter_map(|(key, (origin, values))| Some((key, origin.clone(), values.first()?.as_str())));
+        let keys = keys.into_iter();
+        let keys =
+            keys.filter_map(|(key, (origin, values))| Some((key, origin.clone(), values.first()?.as_str())));
         let keys: Vec<_> = keys.collect();
-        let limit = [&windows, &rate, &burst, &concurrent]
-            .into_iter()
-            .find(|(_, values)| !values.is_empty());
+        let limits = [&windows, &rate, &burst, &concurrent];
+        let limit = limits.into_iter().find(|(_, values)| !values.is_empty());
         if let Some((origin, _)) = limit {
             layer.set_rule_with((origin.clone(), &rejoin_limits(windows.1.clone())), &keys);
         } else if !count_by.1.is_empty() {

@@ -26,11 +26,8 @@ impl RunArgs {
             let is_setting = arguments().iter().any(|other| other.variable == file_variable);
             match (value.as_deref(), std::env::var(&file_variable).ok().as_deref()) {
                 (Some(""), None | Some("")) => {
-                    layer.warn(
-                        argument.origin(),
-                        EMPTY_SECRET_WARNING,
-                        "set a value, or unset it",
-                    );
+                    let remedy = "set a value, or unset it";
+                    layer.warn(argument.origin(), EMPTY_SECRET_WARNING, remedy);
                 }
                 (None, Some("")) => layer.warn(origin, EMPTY_SECRET_WARNING, "set a path, or unset it"),
                 (_, None | Some("")) => {}
@@ -46,11 +43,8 @@ impl RunArgs {
             // Accept an empty variable, which Docker Compose uses to mean "unset". Reject an empty flag, which usually comes
             // from an unset shell variable.
             if value.as_deref() == Some("") && std::env::var_os(&argument.variable).is_none() {
-                layer.refuse(
-                    argument.origin(),
-                    "the secret is empty",
-                    "set a value, or remove the flag",
-                );
+                let remedy = "set a value, or remove the flag";
+                layer.refuse(argument.origin(), "the secret is empty", remedy);
             }
         }
     }

@@ -10,7 +10,7 @@ use weir_gateway::{CheckResult, MANIFEST_BYTES_MAX, ManifestReport, Manifests, c
 
 use crate::args::CheckArgs;
 use crate::config::text_file::read_file_or_stdin;
-use crate::output::{print, print_err, print_json};
+use crate::output::{exit_code_for, print, print_err, print_json};
 
 /// The maximum number of manifest files. It is far more than a repository for one cluster contains.
 const FILES_MAX: usize = 100_000;
@@ -46,11 +46,7 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
         }
         errors.iter().for_each(|it| print_err(blank_control_chars(it)));
     }
-    Ok(if is_ok {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(exit_code_for(is_ok))
 }
 
 /// The manifests at `paths`, and the errors of the files and documents that cannot be used.
@@ -83,10 +79,8 @@ fn find_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()>
     entries.sort_by_key(std::fs::DirEntry::file_name);
     for entry in entries {
         let path = entry.path();
-        let has_extension = |known: &&str| {
-            path.extension()
-                .is_some_and(|own| own.eq_ignore_ascii_case(known))
-        };
+        let extension = path.extension();
+        let has_extension = |known: &&str| extension.is_some_and(|own| own.eq_ignore_ascii_case(known));
         if entry.file_type()?.is_dir() {
             find_files(&path, files)?;
         } else if ["yaml", "yml", "json"].iter().any(has_extension) && path.is_file() {

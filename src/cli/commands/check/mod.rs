@@ -15,7 +15,7 @@ use weir_telemetry::clock::wall_clock;
 use crate::args::CheckArgs;
 use crate::config::UnknownVariables;
 use crate::config::host_checks::HostCheck;
-use crate::output::{print, print_err, print_json};
+use crate::output::{exit_code_for, print, print_err, print_json};
 
 /// Prints `FILE: ok` with a summary and returns exit code 0, or prints every error and returns 1. Warnings and the summary of
 /// Kong routes go to standard error. Closed routes, which reject requests, affect the exit code only with `--strict`.
@@ -66,10 +66,7 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
             print(format_args!("{subject}: ok ({})\n", format_config_counts(config)))?;
         }
     }
-    Ok(match config {
-        Some(_) if passes_strict => ExitCode::SUCCESS,
-        _ => ExitCode::FAILURE,
-    })
+    Ok(exit_code_for(config.is_some() && passes_strict))
 }
 
 /// The result of checking a configuration.
@@ -142,12 +139,10 @@ fn format_config_counts(config: &Config) -> String {
         1 => format!("1 {noun}"),
         _ => format!("{count} {noun}s"),
     };
-    [
-        counted(config.limits.rules.len(), "rule"),
-        counted(config.routes.len(), "route"),
-        counted(config.upstreams.len(), "upstream"),
-    ]
-    .join(", ")
+    let rules = counted(config.limits.rules.len(), "rule");
+    let routes = counted(config.routes.len(), "route");
+    let upstreams = counted(config.upstreams.len(), "upstream");
+    format!("{rules}, {routes}, {upstreams}")
 }
 
 fn json_report(

@@ -75,9 +75,8 @@ pub(super) async fn print_client_overrides(
     node: &mut AdminClient,
     count: u16,
 ) -> anyhow::Result<()> {
-    let view: Option<OverridesView> = node
-        .get_if_supported(&format!("/v1/overrides?limit={count}"))
-        .await?;
+    let path = format!("/v1/overrides?limit={count}");
+    let view: Option<OverridesView> = node.get_if_supported(&path).await?;
     let view = view.ok_or_else(|| unsupported(FEATURE_NAME))?;
     print_text_or_json(args, &view, || {
         if view.overrides.is_empty() {
@@ -124,7 +123,6 @@ fn display_name(view: &OverrideView) -> String {
 
 /// Formats the expiry of an override as a phrase to append to a sentence.
 pub(super) fn expiry_suffix(view: &OverrideView) -> String {
-    view.until
-        .as_ref()
-        .map_or_else(String::new, |until| format!(" until {until}"))
+    let until = view.until.as_ref();
+    until.map_or_else(String::new, |until| format!(" until {until}"))
 }

@@ -48,11 +48,11 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             windows,
             only,
             keep,
-            lasting: duration,
+            lasting,
             dry_run,
         } => {
             let method = if keep { Method::PATCH } else { Method::PUT };
-            let seconds = duration.map(|duration| duration.as_secs());
+            let seconds = lasting.map(|duration| duration.as_secs());
             if only != ClientArgs::default() {
                 let request = OverrideRequest {
                     client: only.client,
@@ -69,7 +69,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 return print_text_or_json(args, &preview, || format_preview(&preview, units));
             }
             // Ignore errors here: the change request reports an unknown rule in more detail.
-            let previous: Option<RuleView> = match duration {
+            let previous: Option<RuleView> = match lasting {
                 Some(_) => node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok(),
                 None => None,
             };
@@ -103,9 +103,9 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             rule,
             client,
             key,
-            lasting: duration,
+            lasting,
         } => {
-            let (windows, seconds) = (Vec::new(), Some(duration.as_secs()));
+            let (windows, seconds) = (Vec::new(), Some(lasting.as_secs()));
             let request = OverrideRequest {
                 client,
                 key,

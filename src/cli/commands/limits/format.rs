@@ -29,9 +29,8 @@ pub(super) fn print_change_outcome(
     outcome: Result<String, (&str, &str)>,
 ) -> anyhow::Result<()> {
     print_text_or_json(args, response, || outcome.clone().unwrap_or_default())?;
-    outcome
-        .map(drop)
-        .map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))
+    outcome.map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))?;
+    Ok(())
 }
 
 /// Returns the admin API path of a rule, with its name percent-encoded.
@@ -70,10 +69,8 @@ pub(super) fn format_amount(
 }
 
 pub(super) fn is_window_limit(limit: &LimitView) -> bool {
-    !matches!(
-        limit.period.as_deref(),
-        Some("rate" | "concurrent" | "queue" | "ban")
-    )
+    let period = limit.period.as_deref();
+    !matches!(period, Some("rate" | "concurrent" | "queue" | "ban"))
 }
 
 /// Returns the table cell for the reset time: `reset`, or a dash for concurrency limits and queues, which have no reset time.

@@ -15,10 +15,8 @@ use crate::terminal::{table_text, table_with_header};
 fn describe_next_request_outcome(view: &ClientReport) -> String {
     let name = sanitize(&view.client);
     if let Some(list) = &view.rejected_by {
-        return format!(
-            "{name} is rejected with 403 by the deny list of \"{}\".",
-            sanitize(list)
-        );
+        let list = sanitize(list);
+        return format!("{name} is rejected with 403 by the deny list of \"{list}\".");
     }
     let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
     let blockers = view.windows.iter().filter(|it| !it.admits && !it.shadow);
@@ -48,17 +46,8 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
 /// Returns a label for the counter key of `limit`, if the key has several parts or is shared with other clients.
 fn key_label(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
-    let is_other = by.contains('+')
-        || [
-            "all",
-            "route",
-            "upstream",
-            "path",
-            "method",
-            "credential",
-            "model",
-        ]
-        .contains(&by);
+    let is_request_part = matches!(by, "path" | "method" | "credential" | "model");
+    let is_other = by.contains('+') || is_request_part || matches!(by, "all" | "route" | "upstream");
     let name = limit.name.as_ref().unwrap_or(&limit.key);
     (is_other && *name != view.client).then(|| sanitize(name).into_owned())
 }
@@ -75,12 +64,9 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
         );
     }
     let overrides = view.overrides.iter().map(|it| {
-        format!(
-            "Rule \"{}\" has a client limit for it: {}{}.",
-            it.rule,
-            units.format_limits(&it.rule, &it.windows),
-            client_overrides::expiry_suffix(it)
-        )
+        let limits = units.format_limits(&it.rule, &it.windows);
+        let (rule, expiry) = (&it.rule, client_overrides::expiry_suffix(it));
+        format!("Rule \"{rule}\" has a client limit for it: {limits}{expiry}.")
     });
     let lines = [describe_next_request_outcome(view)].into_iter().chain(overrides);
     let lines = lines.chain(view.notes.iter().cloned());
@@ -92,12 +78,10 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
         let [rule, period] = [&counted.rule, &counted.period].map(|text| text.as_deref().unwrap_or_default());
         let number = |number| units.format_number(rule, period, number);
         let nodes = counted.replicas.iter().filter(|(_, counts)| counts.admitted > 0);
-        let nodes: Vec<_> = nodes
-            .map(|(replica, counts)| {
-                let node = replica.split('/').next().unwrap_or(replica);
-                format!("{node}: {}", number(counts.admitted))
-            })
-            .collect();
+        let nodes = nodes.map(|(replica, counts)| {
+            let node = replica.split('/').next().unwrap_or(replica);
+            format!("{node}: {}", number(counts.admitted))
+        });
         let mode = match window.shadow {
             true => format!("{}, shadow", window.mode),
             false => window.mode.to_string(),
@@ -110,7 +94,7 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
             counted.remaining.map_or(String::new(), number),
             reset_time_cell(counted, reset),
             mode,
-            nodes.join(", "),
+            nodes.collect::<Vec<_>>().join(", "),
         ];
         table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
     }

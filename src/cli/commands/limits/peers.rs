@@ -39,24 +39,15 @@ where
     let token = target.bearer_token()?;
     // With unencrypted gossip, an attacker could advertise an admin address to obtain the token.
     if token.is_none() || peers.this.gossip_key.is_some() {
-        for address in live
-            .clone()
-            .filter(|peer| is_needed(&peer.node_id))
-            .filter_map(reachable_admin_address)
-            .take(QUERIED_PEERS_MAX)
-        {
+        let needed = live.clone().filter(|peer| is_needed(&peer.node_id));
+        for address in needed.filter_map(reachable_admin_address).take(QUERIED_PEERS_MAX) {
             let peer = AdminClient::new(&address, token.as_deref())?;
             responses.spawn(tokio::time::timeout(PEER_TIMEOUT, request(peer)));
         }
     }
+    let outcomes = responses.join_all().await;
     Ok(PeerResponses {
-        responses: responses
-            .join_all()
-            .await
-            .into_iter()
-            .flatten()
-            .flatten()
-            .collect(),
+        responses: outcomes.into_iter().flatten().flatten().collect(),
         live_peer_count: live.count(),
     })
 }
