@@ -63,9 +63,7 @@ impl ConsumerSet {
     #[must_use]
     pub fn has(&self, caller: &Caller<'_>) -> bool {
         let mut groups = caller.consumer.groups.iter();
-        self.consumer_indices
-            .binary_search(&caller.consumer.place)
-            .is_ok()
-            || groups.any(|group| self.group_indices.binary_search(group).is_ok())
+        let found = self.consumer_indices.binary_search(&caller.consumer.place);
+        found.is_ok() || groups.any(|group| self.group_indices.binary_search(group).is_ok())
     }
 }

@@ -146,18 +146,16 @@ impl ConsumerIndex {
     #[must_use]
     pub fn consumer(&self, name: &str) -> Option<usize> {
         let name_at = |index: &usize| self.consumers.get(*index).map(|known| known.name.as_str());
-        let found = self
-            .indices_sorted_by_name
-            .binary_search_by(|index| name_at(index).cmp(&Some(name)));
-        self.indices_sorted_by_name.get(found.ok()?).copied()
+        let indices = &self.indices_sorted_by_name;
+        let found = indices.binary_search_by(|index| name_at(index).cmp(&Some(name)));
+        indices.get(found.ok()?).copied()
     }
 
     /// Returns the index of the group called `name`.
     #[must_use]
     pub fn group(&self, name: &str) -> Option<usize> {
-        self.groups
-            .binary_search_by(|group| group.as_str().cmp(name))
-            .ok()
+        let found = self.groups.binary_search_by(|group| group.as_str().cmp(name));
+        found.ok()
     }
 
     /// Returns the names of all groups, in index order.
@@ -307,9 +305,7 @@ impl ConsumerIndex {
 
     fn find_by_credential(&self, hash: &CredentialHash, is_basic: bool) -> Option<Caller<'_>> {
         let prefix = hash.prefix();
-        let from = self
-            .credentials
-            .partition_point(|stored| stored.hash.prefix() < prefix);
+        let from = self.credentials.partition_point(|it| it.hash.prefix() < prefix);
         let candidates = self.credentials.get(from..)?.iter();
         let stored = candidates
             .take_while(|stored| stored.hash.prefix() == prefix)
@@ -339,9 +335,8 @@ impl Caller<'_> {
     #[doc(hidden)]
     #[must_use]
     pub fn has_claim(&self, name: &str, wanted: &str) -> bool {
-        self.claims
-            .as_ref()
-            .is_some_and(|claims| claims.has_claim_value(name, wanted))
+        let claims = self.claims.as_ref();
+        claims.is_some_and(|claims| claims.has_claim_value(name, wanted))
     }
 
     /// Returns whether the request is unauthenticated and counts as the anonymous consumer.
@@ -373,11 +368,8 @@ impl Caller<'_> {
 
 fn pack_header_values(consumer: &Consumer) -> Box<str> {
     let groups = consumer.groups.join(", ");
-    let texts = [
-        consumer.id.as_deref(),
-        consumer.custom_id.as_deref(),
-        Some(&*groups),
-    ];
+    let (id, custom_id) = (consumer.id.as_deref(), consumer.custom_id.as_deref());
+    let texts = [id, custom_id, Some(&*groups)];
     // Drop values that contain the newline separator. A configuration cannot contain control characters, but a consumer built
     // in code can.
     let header_values = texts.map(|text| text.filter(|text| !text.contains('\n')).unwrap_or_default());

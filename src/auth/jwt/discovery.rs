@@ -29,12 +29,7 @@ pub fn discovery_url(issuer: &str) -> Option<JwksUrl> {
 /// Returns the JWKS URL in `document`, which was fetched from `source` and must describe `issuer` (§4.3).
 pub(crate) fn jwks_url(document: &[u8], source: &JwksUrl, issuer: &str) -> Result<JwksUrl, DiscoveryError> {
     let document: Value = serde_json::from_slice(document).map_err(|_| DiscoveryError::Invalid)?;
-    let text = |name| {
-        document
-            .get(name)
-            .and_then(Value::as_str)
-            .ok_or(DiscoveryError::Invalid)
-    };
+    let text = |name: &str| document[name].as_str().ok_or(DiscoveryError::Invalid);
     let named = text("issuer")?;
     if named != issuer {
         return Err(DiscoveryError::OtherIssuer(named.chars().take(200).collect()));

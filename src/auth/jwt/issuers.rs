@@ -72,10 +72,7 @@ impl Issuers {
         let caches = self.0.values_mut().filter_map(|entry| entry.jwks.as_mut());
         for published in caches {
             let source = (published.url(), published.options());
-            if let Some(same) = known
-                .iter()
-                .find(|known| (known.url(), known.options()) == source)
-            {
+            if let Some(same) = known.iter().find(|it| (it.url(), it.options()) == source) {
                 *published = Arc::clone(same);
             }
         }
@@ -96,12 +93,11 @@ impl Issuers {
         };
         // If the keys are unavailable, run the other checks first. An expired token is then rejected without waiting for a key
         // fetch.
-        entry
-            .verify(&token, tenant)
-            .map_err(|rejection| match rejection {
-                TokenRejection::KeysUnavailable => check().err().unwrap_or(rejection),
-                _ => rejection,
-            })?;
+        let verified = entry.verify(&token, tenant);
+        verified.map_err(|rejection| match rejection {
+            TokenRejection::KeysUnavailable => check().err().unwrap_or(rejection),
+            _ => rejection,
+        })?;
         check()?;
         let claims = token.into_claims();
         if !claims.satisfy(&entry.issuer.claims) {
@@ -119,9 +115,8 @@ impl Issuers {
         token: &'t Token<'_>,
         policy: &TokenPolicy,
     ) -> Option<(&IssuerEntry, Option<Tenant<'t>>)> {
-        let name = token
-            .issuer(&policy.issuer_claim)
-            .filter(|name| !name.contains(TENANT_PLACEHOLDER))?;
+        let name = token.issuer(&policy.issuer_claim);
+        let name = name.filter(|name| !name.contains(TENANT_PLACEHOLDER))?;
         if let Some(entry) = self.0.get(name) {
             return Some((entry, None));
         }

@@ -96,9 +96,8 @@ fn key_from_x5c(jwk: &Value) -> Option<TokenKey> {
 
 /// Decodes base64 in either alphabet, with or without padding.
 fn decode(text: &str) -> Option<Vec<u8>> {
-    BASE64_LENIENT
-        .decode(text.replace('+', "-").replace('/', "_"))
-        .ok()
+    let url_safe = text.replace('+', "-").replace('/', "_");
+    BASE64_LENIENT.decode(url_safe).ok()
 }
 
 /// Decodes an integer and drops leading zeros, such as the sign byte of Java's `BigInteger`, which ring rejects.

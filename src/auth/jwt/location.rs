@@ -111,10 +111,7 @@ impl TokenLocation {
         match kind {
             "header" => name.parse().ok().map(Self::Header),
             // Cookie names have the same syntax as header names (RFC 6265 §4.1.1).
-            "cookie" => name
-                .parse::<HeaderName>()
-                .ok()
-                .map(|_| Self::Cookie(name.to_owned())),
+            "cookie" if name.parse::<HeaderName>().is_ok() => Some(Self::Cookie(name.to_owned())),
             "query" => Some(Self::Query(name.to_owned())),
             _ => None,
         }

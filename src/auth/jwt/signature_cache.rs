@@ -57,10 +57,8 @@ impl SignatureCache {
         let token = Sha256::new().chain_update(signed.message).chain_update(b".");
         let token = token.chain_update(signed.signature).finalize();
         let entry = |key: &TokenKey| {
-            Sha256::new_with_prefix(key.fingerprint())
-                .chain_update(token)
-                .finalize()
-                .into()
+            let hasher = Sha256::new_with_prefix(key.fingerprint());
+            hasher.chain_update(token).finalize().into()
         };
         if keys.clone().any(|key| self.promote_if_cached(entry(key))) {
             return true;
