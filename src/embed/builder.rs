@@ -198,11 +198,8 @@ impl Builder {
             file_reader: &weir_node::secrets::read_file,
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
-        let is_unused = |key: &str| {
-            !["cluster", "limits", "rules"]
-                .iter()
-                .any(|used| key.starts_with(used))
-        };
+        let used_sections = ["cluster", "limits", "rules"];
+        let is_unused = |key: &str| !used_sections.iter().any(|used| key.starts_with(used));
         layer.expand_secrets(&["Builder::config"], sources, is_unused);
         Ok(Config::resolve(layer, &surroundings)?)
     }
@@ -225,13 +222,11 @@ impl Builder {
     /// Returns the rule `name`, so that the builder method `method` can modify it. If there is no such rule, the error suggests
     /// setting `key` in the configuration instead.
     fn rule_named(&mut self, name: &str, method: &'static str, key: &str) -> Result<&mut Value, Error> {
-        self.rules
-            .iter_mut()
-            .find(|rule| rule["name"] == name)
-            .ok_or_else(|| {
-                let remedy = format!("add it with `Builder::rule`, or set {key} in the configuration");
-                Error::invalid_argument(method, format!("unknown rule `{name}`"), &remedy)
-            })
+        let found = self.rules.iter_mut().find(|rule| rule["name"] == name);
+        found.ok_or_else(|| {
+            let remedy = format!("add it with `Builder::rule`, or set {key} in the configuration");
+            Error::invalid_argument(method, format!("unknown rule `{name}`"), &remedy)
+        })
     }
 
     /// Sets `cluster.KEY`. Errors in the value name `method` as their origin.
@@ -257,20 +252,14 @@ fn validate_discovery(config: &Config, topology: Topology) -> Result<(), Error> 
     let has_address = cluster.advertise.is_some() || cluster.gossip.to_string() != LOCAL_ADDRESS;
     if topology == Topology::Local && (has_address || names().next().is_some()) {
         let remedy = "remove the gossip address, seeds and DNS names, or use `RateLimiter::builder`";
-        return Err(Error::invalid_argument(
-            "RateLimiter::local",
-            "a local limiter has no peers",
-            remedy,
-        ));
+        let problem = "a local limiter has no peers";
+        return Err(Error::invalid_argument("RateLimiter::local", problem, remedy));
     }
     if cfg!(not(feature = "dns")) {
         if !config.dns.servers.is_empty() && names().any(|name| name.parse::<SocketAddr>().is_err()) {
             let problem = "`dns.servers` requires the Cargo feature `dns` of weir-embed";
-            return Err(Error::invalid_argument(
-                "Builder::config",
-                problem,
-                "enable it, or remove the key",
-            ));
+            let remedy = "enable it, or remove the key";
+            return Err(Error::invalid_argument("Builder::config", problem, remedy));
         }
         if !cluster.dns.is_empty() {
             weir_telemetry::log::warn!(

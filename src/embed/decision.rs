@@ -39,10 +39,9 @@ impl Decision {
             Outcome::Denied { window } => decision.windows.get(window),
         };
         let window = window.expect("a rule has at least one window");
+        let denier = decision.denier();
         Self {
-            denial: decision
-                .denier()
-                .map(|denier| Denial::new(denier, decision, charges)),
+            denial: denier.map(|denier| Denial::new(denier, decision, charges)),
             limit: window.limit,
             remaining: window.remaining,
             reset_after: Duration::from_secs(window.reset_seconds),

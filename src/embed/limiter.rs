@@ -67,10 +67,8 @@ impl RateLimiter {
     /// # Errors
     /// [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
     pub fn counts_of(&self, rule: &str) -> Result<Counts, Error> {
-        let (rule, stats) = (
-            self.node.rules.get(rule)?,
-            self.node.cluster_node.monitor().rule_stats(),
-        );
+        let rule = self.node.rules.get(rule)?;
+        let stats = self.node.cluster_node.monitor().rule_stats();
         let tiers = rule.tiers.values().chain([&rule.base_tier]);
         let mut counts = Counts::default();
         for rule_stats in tiers.filter_map(|tier| stats.get(&tier.rule.name)) {
@@ -104,11 +102,7 @@ impl RateLimiter {
     /// a `tracing` warning.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        let Node {
-            decision_counts: counts,
-            cluster_node: member,
-            ..
-        } = &*self.node;
+        let (counts, member) = (&self.node.decision_counts, &self.node.cluster_node);
         let unenforced = || counts.unenforced_rules(&member.limiter().rules(), wall_clock());
         Problem::from_detected(member.monitor().problems(), unenforced)
     }

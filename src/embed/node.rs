@@ -84,10 +84,8 @@ impl Node {
         used: &[String],
     ) -> Result<Self, Error> {
         remove_unused_settings(&mut config, topology);
-        let startup = Startup::new(
-            &config,
-            config.limits.rules.iter().map(|it| it.rule.clone()).collect(),
-        );
+        let configured_rules = config.limits.rules.iter().map(|it| it.rule.clone()).collect();
+        let startup = Startup::new(&config, configured_rules);
         let indexed_rules = startup.limiter().rules();
         let rules = RuleSet::new(&indexed_rules, &config);
         rules.require_enforceable(used, topology == Topology::Cluster)?;
@@ -111,22 +109,17 @@ impl Node {
         let is_stopped = Arc::<AtomicBool>::default();
         let mut watchdog = JoinSet::new();
         watchdog.spawn(stop_on_failure(Arc::clone(cluster), Arc::clone(&is_stopped)));
-        let decider = Decider::new(
-            &config,
-            Arc::clone(limiter),
-            Arc::clone(member.gossip_waker()),
-            Arc::clone(&counts),
-        );
-        let has_holds = indexed_rules
-            .iter()
-            .any(|(_, rule)| rule.options.hits.is_known_later());
+        let waker = Arc::clone(member.gossip_waker());
+        let decider = Decider::new(&config, Arc::clone(limiter), waker, Arc::clone(&counts));
+        let is_deferred = |rule: &Rule| rule.options.hits.is_known_later();
+        let has_deferred_costs = indexed_rules.iter().any(|(_, rule)| is_deferred(rule));
         Ok(Self {
             rules_used_without_slots: indexed_rules.iter().map(|_| AtomicBool::new(false)).collect(),
             rule_counters: decider.rule_counters(),
             config,
             rules,
             indexed_rules,
-            has_deferred_costs: has_holds,
+            has_deferred_costs,
             cluster_node: member,
             decider,
             decision_counts: counts,

@@ -117,12 +117,8 @@ impl<'a> Request<'a> {
             }
         };
         let hits = self.cost.map_or(Some(tier.rule.hits), Hits::try_new);
-        let invalid = || {
-            Error::unsupported(
-                self.rule,
-                "expected a cost of 1 to 1,000,000,000; `peek` counts nothing",
-            )
-        };
+        let reason = "expected a cost of 1 to 1,000,000,000; `peek` counts nothing";
+        let invalid = || Error::unsupported(self.rule, reason);
         let charge = Charge {
             rule: tier.index,
             key: rule.hash_key(self.key)?,

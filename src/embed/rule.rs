@@ -73,10 +73,8 @@ impl RuleSet {
         if !used.is_empty() {
             return used.iter().try_for_each(|name| self.get(name).map(drop));
         }
-        let unsupported = self
-            .0
-            .iter()
-            .filter_map(|(name, rule)| Some((name, rule.as_ref().err()?)));
+        let rules = self.0.iter();
+        let unsupported = rules.filter_map(|(name, rule)| Some((name, rule.as_ref().err()?)));
         let count = unsupported.clone().count();
         match unsupported.min() {
             None => Ok(()),
@@ -142,6 +140,10 @@ fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
             rule.count_by
         ));
     }
+    let counts_usage = rule.options.hits.statuses.contains(&StatusRange::ALL);
+    let has_selectors = config
+        .rule(&rule.name)
+        .is_some_and(|it| it.selectors().next().is_some());
     let settings = [
         ("`limits.deny`", !config.limits.deny.is_empty()),
         ("`limits.exempt`", !config.limits.exempt.is_empty()),
@@ -150,14 +152,8 @@ fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
         ("`deny`", !rule.deny.is_empty()),
         ("`exempt`", !rule.exempt.is_empty()),
         ("`shadow`", rule.options.shadow),
-        (
-            "`hits.usage`",
-            rule.options.hits.statuses.contains(&StatusRange::ALL),
-        ),
-        (
-            "claim and certificate selectors",
-            (config.rule(&rule.name)).is_some_and(|it| it.selectors().next().is_some()),
-        ),
+        ("`hits.usage`", counts_usage),
+        ("claim and certificate selectors", has_selectors),
     ];
     match settings.into_iter().find(|(_, is_used)| *is_used) {
         Some((setting, _)) => Err(format!("only the gateway supports {setting}")),

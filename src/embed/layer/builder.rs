@@ -132,19 +132,13 @@ impl LayerBuilder {
         }
         if let Some((rule, ..)) = self.key_extractors.first() {
             let problem = format!("rule `{rule}` is not in this layer, or has two key functions");
-            return Err(Error::invalid_argument(
-                "LayerBuilder::key",
-                problem,
-                "set one for a rule of the layer",
-            ));
+            let remedy = "set one for a rule of the layer";
+            return Err(Error::invalid_argument("LayerBuilder::key", problem, remedy));
         }
         if self.extractor.client_ip_header == ClientIpHeader::Forwarded && self.trusted_proxies.is_empty() {
             let method = "LayerBuilder::use_forwarded_header";
-            return Err(Error::invalid_argument(
-                method,
-                "no proxy is trusted",
-                "call `trusted_proxies`",
-            ));
+            let remedy = "call `trusted_proxies`";
+            return Err(Error::invalid_argument(method, "no proxy is trusted", remedy));
         }
         self.extractor.trusted_proxies =
             self.parse_networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
@@ -160,10 +154,8 @@ impl LayerBuilder {
         let (count_by, mut missing) = (&keyed.base_tier.rule.count_by, keyed.base_tier.rule.missing);
         let function = self.key_extractors.iter().position(|(rule, ..)| rule == name);
         let unsupported = |remedy| {
-            Err(Error::unsupported(
-                name,
-                format!("it counts by `{count_by}`; {remedy}"),
-            ))
+            let reason = format!("it counts by `{count_by}`; {remedy}");
+            Err(Error::unsupported(name, reason))
         };
         let source = match (count_by, function.map(|at| self.key_extractors.remove(at))) {
             (CountBy::Ip, None) => KeySource::ClientAddress,
@@ -207,11 +199,8 @@ impl LayerBuilder {
         let mut networks = Vec::new();
         for text in to_strings {
             if self.extractor.peer_ip_extractor.is_none() {
-                return Err(Error::invalid_argument(
-                    method,
-                    "the client address is unknown",
-                    "call `client_ip`",
-                ));
+                let problem = "the client address is unknown";
+                return Err(Error::invalid_argument(method, problem, "call `client_ip`"));
             }
             match text.parse() {
                 Ok(selector @ (Selector::Network(_) | Selector::Private)) => {
@@ -219,11 +208,8 @@ impl LayerBuilder {
                 }
                 _ => {
                     let remedy = "use an IP address, a CIDR range such as `10.0.0.0/8`, or `private`";
-                    return Err(Error::invalid_argument(
-                        method,
-                        format!("invalid network `{text}`"),
-                        remedy,
-                    ));
+                    let problem = format!("invalid network `{text}`");
+                    return Err(Error::invalid_argument(method, problem, remedy));
                 }
             }
         }

@@ -65,19 +65,15 @@ impl ChargeExtractor {
         let is_allowed = |list: &Networks| {
             address.is_some_and(|address| list.contains(address) && !self.hides_client(address, request))
         };
+        let skip_predicate = self.skip_predicate.as_ref();
         if self.allowlist.as_ref().is_some_and(is_allowed)
-            || self
-                .skip_predicate
-                .as_ref()
-                .is_some_and(|is_skipped| is_skipped(request))
+            || skip_predicate.is_some_and(|is_skipped| is_skipped(request))
         {
             return Ok(charges);
         }
         let tier = self.tier_of(request);
-        let cost = self
-            .cost_extractor
-            .as_ref()
-            .and_then(|cost| Hits::try_new(cost(request).clamp(1, Hits::MAX)));
+        let cost_extractor = self.cost_extractor.as_ref();
+        let cost = cost_extractor.and_then(|cost| Hits::try_new(cost(request).clamp(1, Hits::MAX)));
         for rule in &self.rules {
             let Some(key) = rule.key(request, || address.ok_or_else(|| self.report_missing_address()))?
             else {
@@ -98,12 +94,8 @@ impl ChargeExtractor {
 
     fn client_address(&self, request: &Parts) -> Option<IpAddr> {
         let peer = self.peer_ip_extractor.as_ref()?(request)?;
-        Some(client_ip(
-            peer,
-            &request.headers,
-            &self.trusted_proxies,
-            self.client_ip_header,
-        ))
+        let proxies = &self.trusted_proxies;
+        Some(client_ip(peer, &request.headers, proxies, self.client_ip_header))
     }
 
     /// Returns whether `address` is a trusted proxy whose forwarded client address is unreadable.
@@ -177,11 +169,7 @@ fn configured_cost(limiter: &Limiter, (rule, charge): (&Rule, &Charge), request:
     if sources.by_method.is_empty() && sources.request_header.is_none() {
         rule.hits
     } else {
-        limiter.request_cost(
-            (rule, charge),
-            None,
-            (&request.method, &request.headers),
-            wall_clock(),
-        )
+        let method_and_headers = (&request.method, &request.headers);
+        limiter.request_cost((rule, charge), None, method_and_headers, wall_clock())
     }
 }

@@ -37,12 +37,8 @@ impl HeaderWriter {
 
     pub(super) fn add_rate_limit_headers(&self, decision: &Decision, map: &mut HeaderMap) {
         let limits = &self.limit_values;
-        headers::write_headers(
-            decision,
-            &self.names,
-            self.settings,
-            &mut HeaderMapSink { limits, map },
-        );
+        let mut sink = HeaderMapSink { limits, map };
+        headers::write_headers(decision, &self.names, self.settings, &mut sink);
     }
 }
 

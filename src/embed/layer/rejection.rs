@@ -94,18 +94,16 @@ impl<'a> Rejection<'a> {
         } else {
             handler.handle(self)
         };
-        response
-            .headers_mut()
-            .extend(self.response_template.headers.iter().cloned());
+        let configured_headers = self.response_template.headers.iter().cloned();
+        response.headers_mut().extend(configured_headers);
         response
     }
 
     /// Copies the `Retry-After` delay of `response` into a second header, for clients that ignore `Retry-After`.
     pub(super) fn add_retry_hint<B>(&self, response: &mut Response<B>) {
         let (headers, is_grpc) = (response.headers_mut(), grpc::is_grpc(&self.request.headers));
-        let seconds = headers
-            .get(RETRY_AFTER)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let retry_after = headers.get(RETRY_AFTER);
+        let seconds = retry_after.and_then(|value| value.to_str().ok()?.parse().ok());
         if let Some((name, value)) = seconds.and_then(|seconds| retry_hint(seconds, is_grpc)) {
             headers.entry(name).or_insert(value);
         }

@@ -187,10 +187,8 @@ impl<S> RateLimit<S> {
         let charges = match self.layer.extractor.charges(self.layer.node.limiter(), &parts) {
             Ok(charges) => charges,
             Err(MissingKey::KeyValue) => {
-                return undecided(
-                    StatusCode::FORBIDDEN,
-                    "the request is missing a value required for rate limiting",
-                );
+                let message = "the request is missing a value required for rate limiting";
+                return undecided(StatusCode::FORBIDDEN, message);
             }
             Err(MissingKey::ClientAddress) => {
                 return undecided(StatusCode::INTERNAL_SERVER_ERROR, "the client address is unknown");
@@ -289,12 +287,8 @@ impl LayerState {
             hold.settle(&mut verdict.decision.windows, |place, hits| {
                 sources(place).by_response(hits, response.status(), response.headers())
             });
-            for name in verdict
-                .decision
-                .windows
-                .iter()
-                .filter_map(|state| sources(state.rule).hidden())
-            {
+            let windows = verdict.decision.windows.iter();
+            for name in windows.filter_map(|state| sources(state.rule).hidden()) {
                 response.headers_mut().remove(name);
             }
         }
