@@ -47,18 +47,12 @@ impl Connector {
 
     fn with_environment(name_servers: &[SocketAddr], variable: impl Fn(&str) -> Option<String>) -> Self {
         let value = |name: &str| {
-            let values = [name, &name.to_lowercase()].map(&variable);
-            values
-                .into_iter()
-                .flatten()
-                .find(|value| !value.is_empty())
-                .unwrap_or_default()
+            let mut values = [name, &name.to_lowercase()].map(&variable).into_iter().flatten();
+            values.find(|value| !value.is_empty()).unwrap_or_default()
         };
         let (mut exempt, mut exempt_ports) = (Vec::new(), Vec::new());
-        for entry in value("NO_PROXY")
-            .split([',', ' '])
-            .filter(|entry| !entry.is_empty())
-        {
+        let no_proxy = value("NO_PROXY");
+        for entry in no_proxy.split([',', ' ']).filter(|entry| !entry.is_empty()) {
             match parse_no_proxy(entry) {
                 (host, Some(port)) => exempt_ports.push((port, host.to_owned())),
                 (host, None) => exempt.push(host.to_owned()),
@@ -80,11 +74,8 @@ impl Connector {
     /// # Errors
     /// The name cannot be resolved, or no address accepts the connection.
     pub async fn connect_direct(&self, host: &str, port: u16) -> io::Result<TcpStream> {
-        let resolver = self
-            .servers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .resolver();
+        let servers = || self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        let resolver = servers().resolver();
         let found = look_up(&resolver, host, &[]).await;
         let found =
             found.map_err(|error| io::Error::other(format!("DNS lookup of `{host}` failed: {error}")))?;
@@ -100,11 +91,8 @@ impl Connector {
             return self.connect_direct(host, port).await;
         };
         let failed = |error: &dyn std::fmt::Display| proxy_error("HTTPS_PROXY", &proxy, error);
-        let mut stream = Some(
-            self.connect_to_proxy(&proxy)
-                .await
-                .map_err(|error| failed(&error))?,
-        );
+        let stream = self.connect_to_proxy(&proxy).await;
+        let mut stream = Some(stream.map_err(|error| failed(&error))?);
         let connected = tower::service_fn(move |_| {
             let stream = stream.take().map(TokioIo::new);
             std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
@@ -159,10 +147,8 @@ impl Connector {
 
 /// Splits an entry of `NO_PROXY` into a host pattern for [`Matcher`] and a port. As in Go, `*.NAME` and `HOST:PORT` are valid.
 fn parse_no_proxy(entry: &str) -> (&str, Option<u16>) {
-    let (host, port) = match entry
-        .rsplit_once(':')
-        .map(|(host, port)| (host, port.parse().ok()))
-    {
+    let split = entry.rsplit_once(':');
+    let (host, port) = match split.map(|(host, port)| (host, port.parse().ok())) {
         Some((host, port @ Some(_))) if host.ends_with(']') || !host.contains(':') => (host, port),
         _ => (entry, None),
     };
@@ -181,11 +167,8 @@ fn encode_credentials(url: &str) -> String {
         true => char::from(byte).to_string(),
         false => format!("%{byte:02X}"),
     };
-    format!(
-        "{}{}@{host}",
-        &url[..start],
-        credentials.bytes().map(encode).collect::<String>()
-    )
+    let encoded: String = credentials.bytes().map(encode).collect();
+    format!("{}{encoded}@{host}", &url[..start])
 }
 
 /// Returns an error that names the proxy. This leaks nothing, because the URI of an [`Intercept`] has no credentials.

@@ -5,7 +5,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener as StdListener, UdpSocket};
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use socket2::{Domain, Protocol, Socket, Type};
 
 /// The length of each listener's accept queue. The kernel caps it at `somaxconn` (4,096 by default).
@@ -35,10 +35,8 @@ pub fn bind_overlapping(address: SocketAddr, threads: usize) -> io::Result<(Sock
     let first = open_listener(address, true)?;
     let bound = first.local_addr()?;
     let more = (1..threads).map(|_| open_listener(bound, true));
-    let listeners = std::iter::once(Ok(first))
-        .chain(more)
-        .collect::<io::Result<_>>()?;
-    Ok((bound, listeners))
+    let listeners = std::iter::once(Ok(first)).chain(more);
+    Ok((bound, listeners.collect::<io::Result<_>>()?))
 }
 
 /// Checks whether this process could listen on `address` now, without disturbing a current or starting listener.
@@ -82,30 +80,19 @@ pub fn is_resource_exhaustion(error: &io::Error) -> bool {
 /// Whether this host has a route and a source address for `address`. Sends nothing.
 #[doc(hidden)]
 pub fn is_routable(address: SocketAddr) -> bool {
+    use libc::{EADDRNOTAVAIL, EAFNOSUPPORT, EHOSTUNREACH, ENETUNREACH};
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None);
     let error = socket.and_then(|socket| socket.connect(&address.into())).err();
-    let unroutable = [
-        libc::EADDRNOTAVAIL,
-        libc::EAFNOSUPPORT,
-        libc::EHOSTUNREACH,
-        libc::ENETUNREACH,
-    ];
-    !error
-        .and_then(|error| error.raw_os_error())
-        .is_some_and(|code| unroutable.contains(&code))
+    let code = error.and_then(|error| error.raw_os_error());
+    !code.is_some_and(|code| [EADDRNOTAVAIL, EAFNOSUPPORT, EHOSTUNREACH, ENETUNREACH].contains(&code))
 }
 
 /// Raises the soft limit of open files to the hard limit, and returns the new limit. Shells and systemd set a low default of
 /// 1,024 for compatibility with `select`.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
-    let limit = getrlimit(Resource::Nofile);
-    setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: limit.maximum,
-            ..limit
-        },
-    )?;
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit)?;
     Ok(limit.maximum.unwrap_or(u64::MAX))
 }
 

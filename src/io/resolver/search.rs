@@ -107,11 +107,8 @@ impl Resolver {
             if has_domain && skips_domains {
                 continue;
             }
-            let error = match query_in_order(&mut clients, servers.attempts, |client| {
-                query(client, candidate.clone())
-            })
-            .await
-            {
+            let query_candidate = |client| query(client, candidate.clone());
+            let error = match query_in_order(&mut clients, servers.attempts, query_candidate).await {
                 Ok(found) => return Ok(found),
                 Err(QueryError::NoRecords) => continue,
                 Err(QueryError::OneFamilyFailed(error) | QueryError::ErrorResponse(error)) => error,
@@ -156,18 +153,14 @@ where
 
 impl NameServerClients {
     fn new(dns: ResolvConf, retry: Option<RetryPolicy>, flags: CacheBypassFlags) -> Result<Self, NetError> {
-        let ResolvConf {
-            servers,
-            search_domains: search,
-            mut options,
-        } = dns;
+        let mut options = dns.options;
         if let Some(RetryPolicy { timeout, attempts }) = retry {
             (options.timeout, options.attempts) = (timeout, attempts);
         }
-        let clients = servers.iter().map(|server| client(*server, &options, flags));
+        let clients = dns.servers.iter().map(|server| client(*server, &options, flags));
         Ok(Self {
             clients: clients.collect::<Result<_, _>>()?,
-            search_domains: search,
+            search_domains: dns.search_domains,
             ndots: options.ndots,
             attempts: options.attempts.max(1),
         })
@@ -180,13 +173,9 @@ impl NameServerClients {
         if name.is_fqdn() || name.is_localhost() {
             return vec![absolute];
         }
-        let domains = self
-            .search_domains
-            .iter()
-            .filter(|domain| domain.num_labels() > 0);
-        let mut names: Vec<_> = domains
-            .filter_map(|domain| name.clone().append_domain(domain).ok())
-            .collect();
+        let domains = self.search_domains.iter().filter(|it| it.num_labels() > 0);
+        let names = domains.filter_map(|domain| name.clone().append_domain(domain).ok());
+        let mut names: Vec<_> = names.collect();
         let has_enough_dots = usize::from(name.num_labels()) > self.ndots;
         names.insert(if has_enough_dots { 0 } else { names.len() }, absolute);
         names

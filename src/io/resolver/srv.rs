@@ -39,46 +39,30 @@ pub async fn look_up_targets(
     if records.clone().next().is_none() {
         return Ok(None);
     }
-    let known: HashMap<_, _> = known
-        .iter()
-        .map(|target| (&target.host, &target.addresses))
-        .collect();
+    let known = known.iter().map(|target| (&target.host, &target.addresses));
+    let known: HashMap<_, _> = known.collect();
     let mut lookups = JoinSet::new();
     for srv in records.filter(|srv| !srv.target.is_root()).take(records_max) {
         let (resolver, host) = (resolver.clone(), srv.target.to_lowercase().to_string());
-        let additional = found
-            .additionals()
-            .iter()
-            .filter(|record| record.name == srv.target);
+        let additional = found.additionals().iter().filter(|it| it.name == srv.target);
         let additional = || additional.filter_map(|record| record.data.ip_addr()).collect();
         let given: Vec<IpAddr> = resolver.static_addresses(&host).unwrap_or_else(additional);
-        let known = known
-            .get(&host)
-            .into_iter()
-            .copied()
-            .flatten()
-            .map(SocketAddr::ip)
-            .collect();
+        let known = known.get(&host).into_iter().copied().flatten();
+        let known = known.map(SocketAddr::ip).collect();
         let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
         lookups.spawn(async move {
             let (addresses, ttl, failed) = match given.is_empty() {
                 true => look_up_or_keep_known(&resolver, &host, known).await,
                 false => (given, Duration::MAX, None),
             };
-            let addresses = addresses
-                .into_iter()
-                .map(|ip| SocketAddr::new(ip, port))
-                .collect();
-            (
-                SrvTarget {
-                    host,
-                    addresses,
-                    priority,
-                    weight,
-                },
-                ttl,
-                failed,
-            )
+            let addresses = addresses.into_iter().map(|ip| SocketAddr::new(ip, port));
+            let target = SrvTarget {
+                host,
+                addresses: addresses.collect(),
+                priority,
+                weight,
+            };
+            (target, ttl, failed)
         });
     }
     let mut all = SrvTargets {

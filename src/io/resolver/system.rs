@@ -46,17 +46,14 @@ impl SystemConfig {
 
     pub(super) fn parse(hosts: &str, resolv_conf: &str) -> Self {
         // Without a name server, the C library asks the local host.
-        let has_server = resolv_conf
-            .lines()
-            .any(|line| line.trim_start().starts_with("nameserver"));
+        let mut lines = resolv_conf.lines();
+        let has_server = lines.any(|line| line.trim_start().starts_with("nameserver"));
         let default = if has_server { "" } else { "\nnameserver 127.0.0.1" };
         let dns = parse_resolv_conf([resolv_conf, default].concat()).map(|(config, options)| {
             let (domain, search, servers) = config.into_parts();
+            let servers = servers.iter().map(|server| (server.ip, DNS_PORT).into());
             ResolvConf {
-                servers: servers
-                    .iter()
-                    .map(|server| (server.ip, DNS_PORT).into())
-                    .collect(),
+                servers: servers.collect(),
                 // The host's domain is used only if no search domains are configured.
                 search_domains: if search.is_empty() {
                     Vec::from_iter(domain)
