@@ -75,12 +75,9 @@ impl AdminClient {
         path: &str,
         body: Option<impl Serialize>,
     ) -> anyhow::Result<Response> {
-        let body = body.map_or(Ok(Vec::new()), |body| serde_json::to_vec(&body))?;
+        let body = Bytes::from(body.map_or(Ok(Vec::new()), |body| serde_json::to_vec(&body))?);
         let headers = self.headers.clone();
-        let response = self
-            .client
-            .request(method, path, headers, Bytes::from(body))
-            .await;
+        let response = self.client.request(method, path, headers, body).await;
         let response = response.map_err(|error| self.explain_error(error))?;
         if response.status.is_success() {
             return Ok(response);
@@ -122,10 +119,9 @@ impl AdminClient {
 
     fn auth_error_message(&self) -> String {
         let node = self.client.authority();
-        let problem = if self.has_token {
-            "rejected the"
-        } else {
-            "requires an"
+        let problem = match self.has_token {
+            true => "rejected the",
+            false => "requires an",
         };
         format!("{node} {problem} admin token: set WEIR_ADMIN_TOKEN or --token to the node's `admin.token`")
     }

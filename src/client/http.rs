@@ -3,6 +3,7 @@
 //! Bounded in time ([`TIMEOUT`]) and size ([`BODY_BYTES_MAX`]); never follows a redirect, never retries
 //! a request that may have been processed.
 
+use std::io;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -243,10 +244,8 @@ fn parse_authority(address: &str) -> anyhow::Result<String> {
 /// Returns whether `error` is a refused connection, so that the request was never sent.
 #[must_use]
 pub fn is_connection_refused(error: &anyhow::Error) -> bool {
-    let mut causes = error
-        .chain()
-        .filter_map(|cause| cause.downcast_ref::<std::io::Error>());
-    causes.any(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
+    let mut causes = error.chain().filter_map(|it| it.downcast_ref::<io::Error>());
+    causes.any(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Returns a client for each of `addresses`.
