@@ -84,8 +84,7 @@ impl ConnectionIo {
     /// Returns a wrapping count of the bytes that the client has acknowledged. The count may be off by a constant, so compare
     /// two values only if `is_write_blocked` did not change between them.
     pub(crate) fn acked_bytes(&self) -> u64 {
-        self.written_bytes
-            .load(Relaxed)
+        self.written_bytes()
             .wrapping_sub(self.unacked_bytes.load(Relaxed))
     }
 
@@ -195,8 +194,8 @@ impl ConnectionIo {
     }
 
     fn subtract_unanswered_streams(&self, streams: u32) {
-        self.unanswered_streams
-            .store(self.unanswered_streams().saturating_sub(streams), Relaxed);
+        let remaining = self.unanswered_streams().saturating_sub(streams);
+        self.unanswered_streams.store(remaining, Relaxed);
     }
 }
 

@@ -26,10 +26,8 @@ impl WorkerListener {
     ) -> Vec<Rc<Self>> {
         let listeners = plan.listeners.iter().enumerate();
         let updated = listeners.map(|(index, listening)| {
-            let found = existing
-                .iter()
-                .find(|old| Arc::ptr_eq(&old.bound_listener, listening));
-            let listener = found.cloned().unwrap_or_else(|| {
+            let is_same = |old: &&Rc<Self>| Arc::ptr_eq(&old.bound_listener, listening);
+            let listener = existing.iter().find(is_same).cloned().unwrap_or_else(|| {
                 Rc::new(Self {
                     bound_listener: Arc::clone(listening),
                     index: Cell::default(),

@@ -189,13 +189,9 @@ impl Connection {
     /// Counts this connection toward its client's limit. Returns `None` if the client has too many. A trusted proxy
     /// represents many clients, and has no limit.
     pub(super) fn acquire_client_permit(&self) -> Option<Option<ClientPermit>> {
-        let slots = self
-            .worker
-            .client_connection_limit()
-            .filter(|_| !self.peer().is_trusted);
-        match slots {
-            None => Some(None),
-            Some(slots) => slots.try_acquire(self.peer().address).map(Some),
+        match self.worker.client_connection_limit() {
+            Some(limit) if !self.peer().is_trusted => limit.try_acquire(self.peer().address).map(Some),
+            _ => Some(None),
         }
     }
 
@@ -211,11 +207,8 @@ impl Connection {
         if self.is_draining() {
             timeouts.discard_input = timeouts.discard_while_draining;
         }
-        let in_flight = self.requests_in_flight.get();
-        match self
-            .activity
-            .check_timeouts(&self.io_state, in_flight, now, &timeouts)
-        {
+        let (activity, in_flight) = (&self.activity, self.requests_in_flight.get());
+        match activity.check_timeouts(&self.io_state, in_flight, now, &timeouts) {
             // Polling a blocked connection records how much the client has received.
             TimeoutStatus::Active if self.io_state.is_write_blocked() => self.wake(),
             // Wake the connection so that it can check whether its upload window may grow again.
@@ -277,9 +270,8 @@ impl Connection {
     /// Returns whether the next HTTP/2 response adds all its headers to the HPACK table, including those with unique values.
     /// Later responses can then refer to the header names by index.
     pub(super) fn should_index_all_headers(&self) -> bool {
-        self.response_count
-            .get()
-            .is_multiple_of(RESPONSES_PER_FULL_HPACK_INDEXING)
+        let response_count = self.response_count.get();
+        response_count.is_multiple_of(RESPONSES_PER_FULL_HPACK_INDEXING)
     }
 
     pub(super) fn count_response(&self) {
@@ -369,9 +361,7 @@ impl RequestGuard {
     fn begin(connection: &Rc<Connection>, is_guaranteed: bool) -> Self {
         let guaranteed = &connection.worker.memory_reserve_request_count;
         guaranteed.set(guaranteed.get() + u64::from(is_guaranteed));
-        connection
-            .requests_in_flight
-            .set(connection.requests_in_flight.get() + 1);
+        connection.requests_in_flight.update(|count| count + 1);
         connection.worker.metrics_shard().requests_in_flight.add(1);
         Self {
             connection: Rc::clone(connection),
@@ -391,9 +381,7 @@ impl Drop for RequestGuard {
         let connection = &self.connection;
         let guaranteed = &connection.worker.memory_reserve_request_count;
         guaranteed.set(guaranteed.get() - u64::from(self.uses_memory_reserve));
-        connection
-            .requests_in_flight
-            .set(connection.requests_in_flight.get() - 1);
+        connection.requests_in_flight.update(|count| count - 1);
         let now = connection.worker.tick_clock.now();
         connection.activity.end_request(&connection.io_state, now);
         connection.worker.metrics_shard().requests_in_flight.sub(1);

@@ -39,12 +39,8 @@ impl MemorySampler {
     pub(crate) fn count_io_step(&self, worker: &Worker) {
         let steps = self.io_step_count.get().wrapping_add(1);
         self.io_step_count.set(steps);
-        let is_due = || {
-            self.sampled_at
-                .get()
-                .is_none_or(|at| at.elapsed() >= BUSY_SAMPLE_INTERVAL)
-        };
-        if steps.is_multiple_of(IO_STEPS_PER_CLOCK_READ) && is_due() {
+        let is_stale = |at: Instant| at.elapsed() >= BUSY_SAMPLE_INTERVAL;
+        if steps.is_multiple_of(IO_STEPS_PER_CLOCK_READ) && self.sampled_at.get().is_none_or(is_stale) {
             self.sample(worker);
         }
     }
@@ -59,8 +55,7 @@ impl MemorySampler {
             let workers = worker.config().shared.config().proxy.workers.max(1) as u64;
             shed_connections(worker, (used - budget + budget / SHED_MARGIN_DIVISOR) / workers);
         } else {
-            self.shed_threshold_bytes
-                .set(self.shed_threshold_bytes.get().min(grown));
+            self.shed_threshold_bytes.update(|bytes| bytes.min(grown));
         }
         self.sampled_at.set(Some(Instant::now()));
     }

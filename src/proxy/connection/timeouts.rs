@@ -245,12 +245,10 @@ impl ActivityTracker {
         if head_arrives {
             let since = self.head_start_tick.get().unwrap_or(now);
             self.head_start_tick.set(Some(since));
-            let is_late = now.wrapping_sub(since) > timeouts.request_head;
-            return if is_late {
-                TimeoutStatus::Expired
-            } else {
-                TimeoutStatus::Active
-            };
+            if now.wrapping_sub(since) > timeouts.request_head {
+                return TimeoutStatus::Expired;
+            }
+            return TimeoutStatus::Active;
         }
         if idle_ticks > idle.saturating_add(timeouts.request_head) {
             TimeoutStatus::Expired

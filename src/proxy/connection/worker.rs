@@ -165,10 +165,9 @@ impl Worker {
     }
 
     fn connections_on(&self, listener: &Rc<WorkerListener>) -> Vec<Rc<Connection>> {
-        let connections = self.connections.borrow();
-        let connections = connections.values();
-        let connections = connections.filter(|connection| Rc::ptr_eq(connection.listener(), listener));
-        connections.cloned().collect()
+        let mut connections = self.connections();
+        connections.retain(|connection| Rc::ptr_eq(connection.listener(), listener));
+        connections
     }
 
     /// Returns whether clients are being asked to send further requests elsewhere.

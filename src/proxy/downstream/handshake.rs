@@ -168,10 +168,8 @@ async fn accept_tls(
         Some(hello) => Some(hello.accept(&mut stream).await?),
         None => None,
     };
-    let TlsConnection { stream, certificate } = terminator
-        .accept(Socket(stream), hello)
-        .await
-        .map_err(weir_tls::explain_io)?;
+    let accepted = terminator.accept(Socket(stream), hello).await;
+    let TlsConnection { stream, certificate } = accepted.map_err(weir_tls::explain_io)?;
     Ok((ClientStream::Tls(Box::new(stream)), certificate))
 }
 
@@ -193,9 +191,8 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
             skip_bytes(stream, length.saturating_sub(filled)).await?;
             return Ok(client);
         }
-        stream
-            .read_exact(header.get_mut(filled..filled + peeked).unwrap_or_default())
-            .await?;
+        let peeked_part = header.get_mut(filled..filled + peeked).unwrap_or_default();
+        stream.read_exact(peeked_part).await?;
         filled += peeked;
     }
 }

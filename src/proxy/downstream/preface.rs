@@ -29,10 +29,8 @@ pub(crate) async fn read_preface(
     }
     let mut input = ReadBuffer::for_requests();
     let is_read = poll_fn(|cx| {
-        match (
-            poll_preface(&mut input, &mut stream, cx),
-            connection.poll_signal(cx),
-        ) {
+        let polled = poll_preface(&mut input, &mut stream, cx);
+        match (polled, connection.poll_signal(cx)) {
             (Poll::Ready(is_read), _) => Poll::Ready(is_read),
             (Poll::Pending, Signal::Close) => Poll::Ready(false),
             (Poll::Pending, Signal::Drain) if input.bytes.is_empty() => Poll::Ready(false),
@@ -73,9 +71,7 @@ pub(crate) struct PrefixedStream {
 impl PrefixedStream {
     /// Returns whether the client uses HTTP/2. Only valid before the first read.
     pub(crate) fn is_http2(&self) -> bool {
-        self.prefix
-            .as_ref()
-            .is_some_and(|prefix| prefix.starts_with(PREFACE))
+        matches!(&self.prefix, Some(prefix) if prefix.starts_with(PREFACE))
     }
 
     /// Polls the socket for readability. A TLS stream may have buffered data, so it is always ready.

@@ -82,12 +82,10 @@ fn parse_v1(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     const MALFORMED: ProxyHeaderError = ProxyHeaderError::Malformed(1);
     let within = bytes.get(..V1_BYTES_MAX).unwrap_or(bytes);
     let Some(end) = within.iter().position(|&b| b == b'\n') else {
-        let is_full = within.len() == V1_BYTES_MAX;
-        return if is_full {
-            Err(ProxyHeaderError::TooLong)
-        } else {
-            Ok(ParseStatus::Partial)
-        };
+        if within.len() == V1_BYTES_MAX {
+            return Err(ProxyHeaderError::TooLong);
+        }
+        return Ok(ParseStatus::Partial);
     };
     let line = within.get(V1_PREFIX.len()..end).unwrap_or_default();
     let line = line.strip_suffix(b"\r").ok_or(MALFORMED)?;

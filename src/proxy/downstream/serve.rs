@@ -76,10 +76,8 @@ async fn open_http1_or_serve(
     let plan = connection.config();
     let config = &plan.shared.config().proxy;
     if !io.is_http2() {
-        return Some((
-            Http1Connection::new(&connection, io, request_limits(config)),
-            slot,
-        ));
+        let http = Http1Connection::new(&connection, io, request_limits(config));
+        return Some((http, slot));
     }
     connection.set_http2();
     let http = Http2Connection::new(&connection, io, config);

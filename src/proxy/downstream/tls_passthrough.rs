@@ -65,10 +65,8 @@ pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Clie
         };
         return Ok(Some(ClientHello { server_name, bytes }));
     }
-    Err(io::Error::new(
-        io::ErrorKind::InvalidData,
-        "the ClientHello is too large",
-    ))
+    let message = "the ClientHello is too large";
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 impl ClientHello {
@@ -77,9 +75,8 @@ impl ClientHello {
         let (mut acceptor, mut rest) = (Acceptor::default(), &*self.bytes);
         while !rest.is_empty() && acceptor.read_tls(&mut rest)? > 0 {}
         match acceptor.accept() {
-            Ok(accepted) => {
-                accepted.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid ClientHello"))
-            }
+            Ok(Some(accepted)) => Ok(accepted),
+            Ok(None) => Err(io::Error::new(io::ErrorKind::InvalidData, "invalid ClientHello")),
             Err((error, mut alert)) => {
                 let mut record = Vec::new();
                 alert.write_all(&mut record)?;
@@ -150,20 +147,18 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
     let connected = upstream.connect_tcp(hash).await;
     // Release the upstream, so that a reload can free it while the connection is still open.
     drop(upstream);
-    count(
-        connected
-            .as_ref()
-            .map_or(AccessOutcome::Failed, |_| AccessOutcome::Allowed),
-    );
+    match &connected {
+        Ok(_) => count(AccessOutcome::Allowed),
+        Err(_) => count(AccessOutcome::Failed),
+    }
     let mut server = connected.map_err(|error| io::Error::other(error.to_string()))?;
     server.write_all(&passthrough.hello).await?;
     let mut client = TrackedStream {
         stream: passthrough.client,
         connection,
     };
-    tokio::io::copy_bidirectional(&mut client, &mut server)
-        .await
-        .map(drop)
+    tokio::io::copy_bidirectional(&mut client, &mut server).await?;
+    Ok(())
 }
 
 /// The client's socket, which reports its activity to the idle timeout.

@@ -59,12 +59,9 @@ impl<'r> OutboundRequest<'r> {
             added.apply_to_request(config, &mut headers);
             headers
         });
-        let hash = upstream.hash_request(&HashInput {
-            headers: report
-                .policy_state()
-                .new_session_cookie_header()
-                .or(approved.as_ref())
-                .unwrap_or(&parts.headers),
+        let session_cookie = report.policy_state().new_session_cookie_header();
+        let balancing_hash = upstream.hash_request(&HashInput {
+            headers: session_cookie.or(approved.as_ref()).unwrap_or(&parts.headers),
             uri: &parts.uri,
             client_ip: client,
             consumer: target.caller.as_ref().map(|caller| &*caller.consumer.name),
@@ -109,10 +106,8 @@ impl<'r> OutboundRequest<'r> {
             span.inject_trace_context(&mut parts.headers);
         }
         forwarding.rewrite_headers(&mut parts.headers, &parts.uri, target.caller.as_ref());
-        let bytes_max = [
-            context.shared().config().proxy.body_bytes_max,
-            route.body_bytes_max(),
-        ];
+        let proxy_bytes_max = context.shared().config().proxy.body_bytes_max;
+        let bytes_max = [proxy_bytes_max, route.body_bytes_max()];
         let bytes_max = bytes_max.into_iter().flatten().min().unwrap_or(u64::MAX);
         let (body, bytes_max) = match &target.body {
             Some(buffered) => (admit::forwarded_body(buffered, &mut parts.headers), u64::MAX),
@@ -144,7 +139,7 @@ impl<'r> OutboundRequest<'r> {
             request_id: &context.request_id,
             is_mirror: false,
             path,
-            balancing_hash: hash,
+            balancing_hash,
             metrics_shard: context.connection.worker().metrics_shard(),
             pinned: context.connection.pinned_upstream(),
             started_at: Instant::now(),
@@ -225,11 +220,8 @@ fn to_rejection(
     upload: Option<&UploadMonitor>,
 ) -> Rejection {
     let is_too_slow = upload.is_some_and(UploadMonitor::is_too_slow);
-    let body_error = if is_too_slow {
-        Some(Violation::BodyTooSlow)
-    } else {
-        context.connection.io_state().body_violation()
-    };
+    let body_error = is_too_slow.then_some(Violation::BodyTooSlow);
+    let body_error = body_error.or_else(|| context.connection.io_state().body_violation());
     if let (UpstreamError::ClientGone, Some(violation)) = (&error, body_error) {
         return Rejection::ProtocolViolation(violation);
     }

@@ -48,13 +48,9 @@ impl<'c> RequestReport<'c> {
     pub(super) fn new(context: &'c RequestContext<'c>, request: &Request<InboundBody>) -> Self {
         let entry = begin_log_entry(context, request);
         let span = context.shared().tracer().and_then(|tracer| {
-            let connection = &context.connection;
+            let (connection, head) = (context.connection, (request.method(), request.headers()));
             let rng = &mut *connection.worker().rng();
-            tracer.start_span(
-                (request.method(), request.headers()),
-                connection.peer().is_trusted,
-                rng,
-            )
+            tracer.start_span(head, connection.peer().is_trusted, rng)
         });
         Self {
             context,
@@ -147,10 +143,7 @@ impl<'c> RequestReport<'c> {
         }
         if let Some(responses) = self.response_counters() {
             responses.add(status, response.ready_at - self.context.started_at);
-            if matches!(
-                response.origin,
-                ResponseOrigin::Rejection(Rejection::RateLimited(_))
-            ) {
+            if let ResponseOrigin::Rejection(Rejection::RateLimited(_)) = response.origin {
                 responses.rate_limited.add(1);
             }
         }
@@ -175,15 +168,13 @@ impl<'c> RequestReport<'c> {
             Some(ResponseOrigin::Rejection(rejection)) => (None, Some(rejection.client_message().to_owned())),
             Some(ResponseOrigin::Route) | None => (None, None),
         };
+        let upstream = self.destination.and_then(|to| shared.upstream_name(to));
         RequestOutcome {
             request_id: self.context.request_id.clone(),
             status,
             consumer: self.caller.as_ref().map(|caller| caller.consumer.name.clone()),
             route: self.route.map(|route| route.name.clone()),
-            upstream: self
-                .destination
-                .and_then(|destination| shared.upstream_name(destination))
-                .map(str::to_owned),
+            upstream: upstream.map(str::to_owned),
             upstream_time,
             limit_decision: self.limits.access_log_decision(shared),
             rate_limit_identity: self.limits.counted_client(),

@@ -113,9 +113,8 @@ fn find_route<'c>(
     let found = route_with_parameters((path, slashes), lookup, (route, hit), routes, |lookup| {
         shared.route(lookup)
     });
-    found.map(Some).ok_or(Rejection::BadRequest(
-        "the request path is ambiguous because of a semicolon",
-    ))
+    let ambiguous = Rejection::BadRequest("the request path is ambiguous because of a semicolon");
+    found.map(Some).ok_or(ambiguous)
 }
 
 /// Rejects a path whose encoded punctuation could bypass restrictions.
@@ -135,15 +134,8 @@ fn check_decoded_path<'c>(
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
     let decoded = RequestPath::try_new(decoded, slashes).map_err(bad_path_rejection)?;
-    let other = find_route(
-        shared,
-        &decoded,
-        &MatchInput {
-            path: decoded.normal(),
-            ..*lookup
-        },
-    )?;
-    match other {
+    let path = decoded.normal();
+    match find_route(shared, &decoded, &MatchInput { path, ..*lookup })? {
         Some(other) if !is_as_strict_as_decoded(sent, (&decoded, other), routes, slashes) => Err(
             Rejection::BadRequest("the request path is ambiguous because of encoded punctuation"),
         ),
@@ -206,9 +198,8 @@ impl<'c> RoutedRequest<'_, 'c> {
             may_keep_dot_segments: self.may_keep_dot_segments,
         };
         let slashes = self.context.shared().config().routing.escaped_slashes;
-        destination
-            .resolve(self.path_match, &original, slashes)
-            .map_err(bad_path_rejection)
+        let outcome = destination.resolve(self.path_match, &original, slashes);
+        outcome.map_err(bad_path_rejection)
     }
 }
 

@@ -38,9 +38,8 @@ impl ReplyFormat {
 
     /// Copies the `Retry-After` of a denial to the header that the client's SDK reads, unless the operator has set that header.
     pub(crate) fn add_retry_hint(&self, fields: &mut HeaderWriter<'_>) {
-        let hint = fields
-            .numeric_value(&header::RETRY_AFTER)
-            .and_then(|seconds| retry_hint(seconds, self.is_grpc));
+        let retry_after = fields.numeric_value(&header::RETRY_AFTER);
+        let hint = retry_after.and_then(|seconds| retry_hint(seconds, self.is_grpc));
         if let Some((name, value)) = hint.filter(|(name, _)| !fields.has(name)) {
             fields.set(&name, &value);
         }
@@ -108,12 +107,10 @@ pub(crate) fn render_rejection<B>(
         _ => {
             let (content_type, text) = match llm {
                 Some(error) => error.render(rejection.status(), request_id),
-                None => render_error_body(
-                    format.format,
-                    rejection.client_message(),
-                    rejection.party_at_fault(),
-                    request_id,
-                ),
+                None => {
+                    let (message, fault) = (rejection.client_message(), rejection.party_at_fault());
+                    render_error_body(format.format, message, fault, request_id)
+                }
             };
             (Some(HeaderValue::from_static(content_type)), text)
         }

@@ -101,11 +101,10 @@ impl Action {
     /// Returns whether this action rewrites both `paths` to the same upstream path, as seen by a server that decodes encoded
     /// slashes. Each path is paired with the path condition that it matched.
     pub(super) fn rewrites_to_same_path(&self, paths: [(&PathMatch, &str); 2]) -> bool {
-        let Self::Forward(Forwarding {
-            path_change: Some(change),
-            ..
-        }) = self
-        else {
+        let Self::Forward(forwarding) = self else {
+            return true;
+        };
+        let Some(change) = &forwarding.path_change else {
             return true;
         };
         let slashes = EscapedSlashes::Check;

@@ -127,9 +127,8 @@ impl RouteState {
 
     /// Returns whether the route's `user_agents` setting allows a request with `headers`.
     pub(crate) fn admits_user_agent(&self, headers: &HeaderMap) -> bool {
-        self.policies
-            .as_ref()
-            .is_none_or(|it| it.admits_user_agent(headers))
+        let policies = self.policies.as_ref();
+        policies.is_none_or(|it| it.admits_user_agent(headers))
     }
 
     /// Returns the route's size limit for a request body, in bytes.

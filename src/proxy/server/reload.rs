@@ -154,9 +154,8 @@ impl Reloader {
             return Err(ReloadError::Live(conflict));
         }
         let workers = config.proxy.workers;
-        let upstreams = shared
-            .upstreams
-            .reconfigured(&config.upstreams, &config.dns, workers);
+        let previous_upstreams = &shared.upstreams;
+        let upstreams = previous_upstreams.reconfigured(&config.upstreams, &config.dns, workers);
         upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
         let access_log = open_access_log(shared, &config)?;

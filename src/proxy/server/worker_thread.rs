@@ -51,11 +51,10 @@ pub(crate) fn run_worker(
         let opened = listeners.reconcile();
         let is_open = opened.is_ok();
         started(opened);
-        if is_open {
-            serve(&worker, listeners, changes, stop).await
-        } else {
-            0
+        if !is_open {
+            return 0;
         }
+        serve(&worker, listeners, changes, stop).await
     });
     // A DNS lookup may block its thread for minutes, and holds nothing that needs cleanup.
     runtime.shutdown_background();

@@ -66,9 +66,7 @@ impl ListenerSet {
         let mut previous: Vec<_> = previous.iter().collect();
         let keep = |listener: &ListenerConfig| {
             let address = listener.address;
-            let index = previous
-                .iter()
-                .position(|known| known.configured_address == address)?;
+            let index = previous.iter().position(|it| it.configured_address == address)?;
             Some(Arc::clone(previous.remove(index)))
         };
         let kept: Vec<_> = listeners.iter().map(keep).collect();

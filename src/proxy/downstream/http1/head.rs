@@ -46,11 +46,12 @@ pub(super) fn write_response_head<B: Body>(
     let has_close = has_connection_close(headers);
     options.keep_alive &= !has_close && !is_upgrade && encoder != Encoder::UntilClose;
 
-    out.extend_from_slice(if options.is_http10 {
+    let version = if options.is_http10 {
         b"HTTP/1.0 "
     } else {
         b"HTTP/1.1 "
-    });
+    };
+    out.extend_from_slice(version);
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');
     let reason = response.extensions().get().map(ReasonPhrase::as_bytes);
@@ -66,11 +67,8 @@ pub(super) fn write_response_head<B: Body>(
     }
     out.extend_from_slice(lines);
     if let Some(length) = length {
-        write_field(
-            &header::CONTENT_LENGTH,
-            itoa::Buffer::new().format(length).as_bytes(),
-            out,
-        );
+        let mut digits = itoa::Buffer::new();
+        write_field(&header::CONTENT_LENGTH, digits.format(length).as_bytes(), out);
     } else if is_chunked {
         out.extend_from_slice(b"transfer-encoding: chunked\r\n");
     }
@@ -89,16 +87,11 @@ fn choose_body_framing<B: Body>(response: &Response<B>, options: ResponseOptions
     let declared = || content_length(headers);
     // RFC 9110 §8.6: a 304, and the response to a HEAD, may declare the length of a body that they omit.
     if has_no_content(status) {
-        return (
-            declared().filter(|_| status == StatusCode::NOT_MODIFIED),
-            Encoder::Done,
-        );
+        let length = declared().filter(|_| status == StatusCode::NOT_MODIFIED);
+        return (length, Encoder::Done);
     }
-    let known = if body.is_end_stream() {
-        Some(0)
-    } else {
-        body.size_hint().exact()
-    };
+    let known = body.is_end_stream().then_some(0);
+    let known = known.or_else(|| body.size_hint().exact());
     if options.is_head {
         return (declared().or(known.filter(|bytes| *bytes > 0)), Encoder::Done);
     }

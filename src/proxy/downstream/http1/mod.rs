@@ -20,8 +20,8 @@ use tokio::io::AsyncWriteExt as _;
 use super::linger::{linger, wait_for_response_delivery};
 use super::preface::PrefixedStream;
 use crate::connection::{Connection, RequestGuard, Tunnel};
-use crate::exchange::ServeResult;
 use crate::exchange::response::body::ResponseBody;
+use crate::exchange::{ServeResult, serve};
 use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::title_case::TitleCase;
 use crate::protocol::http1::buffer::spare::recycle_header_buffer;
@@ -88,10 +88,7 @@ impl Http1Connection {
         }
         let options = ResponseOptions::new(&request);
         // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
-        let serving = Box::write(
-            Box::new_uninit(),
-            crate::exchange::serve(Rc::clone(&self.connection), request),
-        );
+        let serving = Box::write(Box::new_uninit(), serve(Rc::clone(&self.connection), request));
         Poll::Ready(Some((Box::into_pin(serving), options)))
     }
 
@@ -265,7 +262,6 @@ async fn relay_tunnel(mut client: PrefixedStream, early: &[u8], mut tunnel: Box<
     let upstream = tunnel.upstream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
     upstream.write_all(early).await?;
     upstream.flush().await?;
-    tokio::io::copy_bidirectional(&mut client, upstream)
-        .await
-        .map(drop)
+    tokio::io::copy_bidirectional(&mut client, upstream).await?;
+    Ok(())
 }

@@ -100,10 +100,9 @@ impl SharedIo {
         (self.body, self.has_body_reader) = (body, true);
         self.update_body_state();
         self.connection.io_state().count_body(self.input.bytes.len());
-        self.continue_state = if expects_100 {
-            ContinueState::Expected
-        } else {
-            ContinueState::NotAwaited
+        self.continue_state = match expects_100 {
+            true => ContinueState::Expected,
+            false => ContinueState::NotAwaited,
         };
     }
 

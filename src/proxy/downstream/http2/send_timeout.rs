@@ -63,9 +63,8 @@ impl SendTimer for &mut SendTimeout<'_> {
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (connection, io_state) = (self.connection, self.connection.io_state());
         loop {
-            let interval = self
-                .interval
-                .get_or_insert_with(|| RateInterval::start(connection));
+            let start_interval = || RateInterval::start(connection);
+            let interval = self.interval.get_or_insert_with(start_interval);
             if let Some(left) = interval.remaining.take() {
                 interval.timer.as_mut().reset(Instant::now() + left);
             }

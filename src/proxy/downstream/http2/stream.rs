@@ -15,8 +15,8 @@ use hyper::body::{Body as _, Frame};
 
 use super::send_timeout::SendTimeout;
 use crate::connection::{Connection, Signal};
-use crate::exchange::ServeResult;
 use crate::exchange::response::body::{ResponseBody, ResponseError};
+use crate::exchange::{ServeResult, serve};
 use crate::protocol::body::{Http2Body, InboundBody};
 use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
@@ -36,10 +36,8 @@ pub(crate) fn spawn_stream_task(
     mut respond: SendResponse<Bytes>,
 ) {
     // A stream that was reset before it was accepted causes no upstream work (CVE-2023-44487).
-    if respond
-        .poll_reset(&mut Context::from_waker(Waker::noop()))
-        .is_ready()
-    {
+    let mut noop_context = Context::from_waker(Waker::noop());
+    if respond.poll_reset(&mut noop_context).is_ready() {
         return;
     }
     let reply = Arc::new(Responder::new(respond));
@@ -54,10 +52,8 @@ pub(crate) fn spawn_stream_task(
     let body = Http2Body::new(frames, &reply, expects_100);
     let request = Request::from_parts(head, InboundBody::Http2(body));
     // Boxed, because tokio moves the future of a task several times. Allocating first avoids another copy.
-    let serving = Box::into_pin(Box::write(
-        Box::new_uninit(),
-        crate::exchange::serve(Rc::clone(connection), request),
-    ));
+    let serving = Box::write(Box::new_uninit(), serve(Rc::clone(connection), request));
+    let serving = Box::into_pin(serving);
     let connection = Rc::clone(connection);
     tokio::task::spawn_local(async move {
         if let Err(error) = serve_stream(&connection, serving, &reply, has_upload).await {
@@ -134,10 +130,8 @@ type FrameResult = Result<Frame<Bytes>, ResponseError>;
 /// the stream.
 async fn buffer_body(mut body: Pin<&mut ResponseBody>, reply: &Responder) -> Option<VecDeque<FrameResult>> {
     let mut frames = VecDeque::new();
-    let is_short = body
-        .size_hint()
-        .exact()
-        .is_some_and(|bytes| bytes <= BUFFERED_ERROR_BODY_BYTES_MAX);
+    let length = body.size_hint().exact();
+    let is_short = length.is_some_and(|bytes| bytes <= BUFFERED_ERROR_BODY_BYTES_MAX);
     while is_short && !body.is_end_stream() {
         let next = poll_fn(|cx| match body.as_mut().poll_frame(cx) {
             Poll::Ready(next) => Poll::Ready(Some(next)),
@@ -160,10 +154,8 @@ async fn send_body(
     body: Pin<&mut ResponseBody>,
 ) -> Result<(), h2::Error> {
     while let Some(frame) = ready.pop_front() {
-        if outflow
-            .send_frame(frame, ready.is_empty() && body.is_end_stream())
-            .await?
-        {
+        let is_last = ready.is_empty() && body.is_end_stream();
+        if outflow.send_frame(frame, is_last).await? {
             return Ok(());
         }
     }

@@ -42,11 +42,8 @@ impl UploadWindow {
 
     /// Adapts the window to the buffered bodies of `inflows`. Returns the new size if it changed.
     pub(crate) fn resize(&mut self, inflows: &ConnectionRecvBodies) -> Option<u32> {
-        let (before, buffered, waiting) = (
-            self.bytes(),
-            inflows.queued_bytes(),
-            inflows.bytes_awaiting_reader(),
-        );
+        let before = self.bytes();
+        let (buffered, waiting) = (inflows.queued_bytes(), inflows.bytes_awaiting_reader());
         self.connection.set_buffered_upload_bytes(buffered);
         self.connection.set_queued_request_bytes(waiting);
         self.resize_forwarding_window(buffered - waiting);

@@ -108,9 +108,8 @@ async fn finish_admission<'c>(
     let decision = match undecided.pending_decision {
         Some(pending) => wait(context, charges, pending, &mut limits.slots).await,
         None => {
-            limits
-                .decide_shadow_or_variable_cost(context, charges, plan, request)
-                .await
+            let deciding = limits.decide_shadow_or_variable_cost(context, charges, plan, request);
+            deciding.await
         }
     };
     let host = normalize_host(routed.host);

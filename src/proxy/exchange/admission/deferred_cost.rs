@@ -66,23 +66,17 @@ impl DeferredCharges {
         for (charge, cost) in costs.filter(|(_, cost)| *cost > 0) {
             // Reserve hits and settle them immediately, so that the cost reaches the same counter as a cost reserved at
             // admission.
-            let held = limiter.adjust(
-                charge.rule,
-                charge.key,
-                Adjustment::Count(charge.hits.get().into()),
-                now,
-            );
+            let adjustment = Adjustment::Count(charge.hits.get().into());
+            let held = limiter.adjust(charge.rule, charge.key, adjustment, now);
             let decision = Decision {
                 windows: held.windows,
                 ..Decision::default()
             };
             let mut reservation = limiter.reserve_counted(&[charge], &decision, now);
-            limiter
-                .clients()
-                .record_usage(&charge, &decision, Some(&mut reservation), now);
-            action = action
-                .max(held.due)
-                .max(limiter.settle(reservation, &mut [], |_, _| cost));
+            let clients = limiter.clients();
+            clients.record_usage(&charge, &decision, Some(&mut reservation), now);
+            let settled = limiter.settle(reservation, &mut [], |_, _| cost);
+            action = action.max(held.due).max(settled);
             for state in windows.iter_mut().filter(|state| state.rule == charge.rule) {
                 state.remaining = state.remaining.saturating_sub(cost);
             }

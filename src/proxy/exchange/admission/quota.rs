@@ -37,23 +37,19 @@ fn find_charge(
     }
     for &(index, upstream) in &rule.routes {
         let matches = &shared.config().routes.get(index)?.matches;
-        let is_matched = !rule.has_client_chosen_key
-            || matches
-                .iter()
-                .any(|one| meets_conditions(one, subject.headers, subject.query));
+        let is_met = |one| meets_conditions(one, subject.headers, subject.query);
+        let is_matched = !rule.has_client_chosen_key || matches.iter().any(is_met);
         let Some((route, caller)) = is_matched.then(|| admit(index)).flatten() else {
             continue;
         };
         let mut upstreams = route.destinations().filter(|to| to.upstream().is_some());
         let destination = upstreams.nth(upstream).unwrap_or(&route.destination);
-        let headers = if destination.charge_plan.identity_headers().is_empty() {
+        let plan = &destination.charge_plan;
+        let headers = if plan.identity_headers().is_empty() {
             Cow::Borrowed(subject.headers)
         } else {
-            Cow::Owned(destination.with_identity_headers(
-                subject.headers,
-                authed.routed.request.uri(),
-                caller.as_ref(),
-            ))
+            let uri = authed.routed.request.uri();
+            Cow::Owned(destination.with_identity_headers(subject.headers, uri, caller.as_ref()))
         };
         let route_subject = RequestAttrs {
             caller,
@@ -62,19 +58,13 @@ fn find_charge(
             path: "",
             ..*subject
         };
-        let Some(charges) = destination
-            .charge_plan
-            .quota_charges(&route_subject, shared.hasher())
-        else {
+        let Some(charges) = plan.quota_charges(&route_subject, shared.hasher()) else {
             continue;
         };
-        let mut charged = charges
-            .iter()
-            .filter_map(|charge| Some((*charge, shared.rules.get(charge.rule)?)));
-        if let Some((charge, _)) = charged
-            .clone()
-            .find(|(_, one)| parent_rule_name(one) == rule.name)
-        {
+        let with_rule = |charge: &Charge| Some((*charge, shared.rules.get(charge.rule)?));
+        let mut charged = charges.iter().filter_map(with_rule);
+        let mut candidates = charged.clone();
+        if let Some((charge, _)) = candidates.find(|(_, one)| parent_rule_name(one) == rule.name) {
             return Some(charge);
         }
         // The rule produced no charge. Try the next route only if another rule of a `one_of` set may have replaced it here;
@@ -92,10 +82,8 @@ fn authorize_route<'c>(
     index: usize,
 ) -> Option<(&'c RouteState, Option<Caller<'c>>)> {
     let (context, shared) = (authed.routed.context, authed.routed.context.shared());
-    let (route, listeners) = (
-        shared.routes.get(index)?,
-        &shared.config().routes.get(index)?.listeners,
-    );
+    let route = shared.routes.get(index)?;
+    let listeners = &shared.config().routes.get(index)?.listeners;
     // Skip routes that only other listeners serve. Those listeners may be private, or trust other client certificates.
     let listener = shared.config().listen.get(context.listener_index)?.name.as_ref();
     let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
@@ -106,15 +94,9 @@ fn authorize_route<'c>(
     let Some(authentication) = &route.authentication else {
         return Some((route, None));
     };
-    let proof = (
-        authed.routed.route.authentication.as_ref()?,
-        authed.caller.as_ref()?,
-    );
-    let caller = authentication.reverify_caller(
-        &shared.consumers,
-        proof,
-        (subject.headers, subject.query),
-        wall_clock,
-    )?;
+    let quota_authentication = authed.routed.route.authentication.as_ref()?;
+    let proof = (quota_authentication, authed.caller.as_ref()?);
+    let credentials = (subject.headers, subject.query);
+    let caller = authentication.reverify_caller(&shared.consumers, proof, credentials, wall_clock)?;
     Some((route, Some(caller)))
 }

@@ -233,12 +233,8 @@ impl<'c> RateLimitState<'c> {
         let mut by_headers = Charges::new();
         for charge in charges {
             if shared.metering.reads_llm_usage(charge.rule) {
-                let new = || {
-                    Box::new(ResponseCostMeter::new(
-                        &shared.metering,
-                        context.connection.worker().index(),
-                    ))
-                };
+                let worker = context.connection.worker();
+                let new = || Box::new(ResponseCostMeter::new(&shared.metering, worker.index()));
                 let usage_meter = self.usage_meter.get_or_insert_with(new);
                 usage_meter.add_hold(charge, reserve(&[*charge]));
                 continue;
@@ -452,10 +448,9 @@ impl<'c> RateLimitState<'c> {
             let is_hidden =
                 headers.hidden || rule.options.headers.unwrap_or(headers.style) == HeaderStyle::None;
             let is_money = shared.metering.counts_money(state.rule);
-            let amount = if is_money {
-                MicroDollars(state.limit).to_string()
-            } else {
-                state.limit.to_string()
+            let amount = match is_money {
+                true => MicroDollars(state.limit).to_string(),
+                false => state.limit.to_string(),
             };
             let limit = match state.is_window() && !is_hidden {
                 true => format!("{amount}/{}", state.label()),
@@ -510,11 +505,8 @@ impl<'c> RateLimitState<'c> {
 
     /// Returns the shadow rules that would have denied the request.
     pub(crate) fn shadow_denying_rules(&self, shared: &ProxyShared) -> Vec<String> {
-        let names = self
-            .shadow_denying_rules
-            .iter()
-            .map(|index| rule_name(shared, *index));
-        names.collect()
+        let indices = self.shadow_denying_rules.iter();
+        indices.map(|index| rule_name(shared, *index)).collect()
     }
 }
 
@@ -527,15 +519,14 @@ fn begin_metering_response(meter: &mut ResponseCostMeter, response: &ClientRespo
             let lines = &response.response.body().header_lines;
             return meter.record_response(response.status(), response.headers(), lines);
         }
-        ResponseOrigin::Rejection(Rejection::Upstream(
-            UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout,
-        )) => ExchangeEnd::Interrupted(Estimate::Timeout),
-        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ClientGone)) => {
-            ExchangeEnd::Interrupted(Estimate::Disconnect)
-        }
-        ResponseOrigin::Rejection(Rejection::Upstream(error)) if error.may_have_been_processed() => {
-            ExchangeEnd::Interrupted(Estimate::Aborted)
-        }
+        ResponseOrigin::Rejection(Rejection::Upstream(error)) => match error {
+            UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout => {
+                ExchangeEnd::Interrupted(Estimate::Timeout)
+            }
+            UpstreamError::ClientGone => ExchangeEnd::Interrupted(Estimate::Disconnect),
+            _ if error.may_have_been_processed() => ExchangeEnd::Interrupted(Estimate::Aborted),
+            _ => ExchangeEnd::ModelNotReached,
+        },
         ResponseOrigin::Rejection(_) | ResponseOrigin::Route => ExchangeEnd::ModelNotReached,
     };
     meter.charge_final_cost(ending);

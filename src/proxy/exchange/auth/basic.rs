@@ -89,9 +89,8 @@ fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let value = values.next().filter(|_| values.next().is_none())?;
     let (scheme, encoded) = value.to_str().ok()?.split_once(' ')?;
-    let mut name = STANDARD_NO_PAD
-        .decode(encoded.trim().trim_end_matches('='))
-        .ok()?;
+    let unpadded = encoded.trim().trim_end_matches('=');
+    let mut name = STANDARD_NO_PAD.decode(unpadded).ok()?;
     let password = name.split_off(memchr::memchr(b':', &name)? + 1);
     name.pop();
     scheme.eq_ignore_ascii_case("basic").then_some((name, password))
@@ -105,10 +104,8 @@ impl Verifier {
         client: IpAddr,
     ) -> Result<bool, Rejection> {
         // A hash contains no colon.
-        let entry = hmac::sign(
-            &self.cache_key,
-            &[user.hash().as_bytes(), b":", &password].concat(),
-        );
+        let (key, hash) = (&self.cache_key, user.hash().as_bytes());
+        let entry = hmac::sign(key, &[hash, b":", &password].concat());
         let is_verified = || self.password_cache().contains(entry.as_ref());
         if is_verified() {
             return Ok(true);
@@ -122,10 +119,8 @@ impl Verifier {
             }
         };
         let busy = || Rejection::AuthUnavailable("too many passwords are being verified");
-        let Some(permit) = tokio::time::timeout(HASH_WAIT_MAX, permit)
-            .await
-            .map_err(|_| busy())?
-        else {
+        let waited = tokio::time::timeout(HASH_WAIT_MAX, permit).await;
+        let Some(permit) = waited.map_err(|_| busy())? else {
             return Ok(true);
         };
         let user = user.clone();

@@ -49,9 +49,8 @@ pub(crate) async fn identify<'c>(
     let mut verified = verify_credentials(routed, authentication);
     if needs_jwks(&verified) {
         let signals = routed.context.shared().jwks_signals();
-        verified = signals
-            .retry(|| verify_credentials(routed, authentication), needs_jwks)
-            .await;
+        let verify = || verify_credentials(routed, authentication);
+        verified = signals.retry(verify, needs_jwks).await;
     }
     authorize(routed, authentication, verified, report)
 }
@@ -68,10 +67,7 @@ fn authorize<'c>(
     report: &mut RequestReport<'c>,
 ) -> Result<Option<Caller<'c>>, Rejection> {
     let shared = routed.context.shared();
-    if let Err(AuthRejection {
-        token: Some(reason), ..
-    }) = verified
-    {
+    if let Some(reason) = verified.as_ref().err().and_then(|error| error.token) {
         if matches!(reason, TokenRejection::UnknownKey | TokenRejection::Signature) {
             shared.jwks_signals().report_unknown_key();
         }
@@ -85,11 +81,11 @@ fn authorize<'c>(
 
 impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
     pub(crate) fn new(routed: RoutedRequest<'r, 'c>, caller: Option<Caller<'c>>) -> Self {
-        let model = None;
+        let llm_model = None;
         Self {
             routed,
             caller,
-            llm_model: model,
+            llm_model,
         }
     }
 

@@ -60,20 +60,18 @@ pub(crate) async fn check_external_auth(
     if !status.is_success() {
         let Some(denial) = denial_reply(status, &response, config, routed) else {
             count(AccessOutcome::Failed);
-            return Err(
-                Rejection::AuthUnavailable("unexpected response from the authentication service").into(),
-            );
+            let message = "unexpected response from the authentication service";
+            return Err(Rejection::AuthUnavailable(message).into());
         };
         count(AccessOutcome::Denied);
         report.auth_headers = Some(Box::new(added));
         return Err(denial);
     }
     count(AccessOutcome::Allowed);
-    for (name, value) in response
-        .iter()
-        .filter(|(name, _)| config.copy_headers.contains(name))
-    {
-        added.copied_headers.append(name, value.clone());
+    for (name, value) in &response {
+        if config.copy_headers.contains(name) {
+            added.copied_headers.append(name, value.clone());
+        }
     }
     let mut head = routed.without_body();
     added.apply_to_request(config, head.headers_mut());
@@ -91,14 +89,13 @@ fn denial_reply(
     let redirect = |status, location| LocalReply::Route(Box::new(DirectResponse::redirect(status, location)));
     Some(match (status.as_u16(), &config.sign_in) {
         (401, Some(template)) => redirect(StatusCode::FOUND, sign_in_url(template, routed)?),
-        (401, None) => LocalReply::Rejection(Rejection::Unauthenticated {
-            has_credential: true,
-            challenges: response
-                .get_all(header::WWW_AUTHENTICATE)
-                .iter()
-                .cloned()
-                .collect(),
-        }),
+        (401, None) => {
+            let challenges = response.get_all(header::WWW_AUTHENTICATE);
+            LocalReply::Rejection(Rejection::Unauthenticated {
+                has_credential: true,
+                challenges: challenges.iter().cloned().collect(),
+            })
+        }
         (403, _) => Rejection::Forbidden("Forbidden").into(),
         (301..=303 | 307 | 308, _) => redirect(status, response.get(header::LOCATION)?.clone()),
         _ => return None,
@@ -151,10 +148,8 @@ async fn send_auth_subrequest(
         options: SendOptions::default(),
     };
     let mut attempts = RequestAttempts::new(upstream, params, request);
-    let reply = attempts
-        .fetch_response()
-        .await
-        .inspect_err(|error| attempts.record_failure(error))?;
+    let reply = attempts.fetch_response().await;
+    let reply = reply.inspect_err(|error| attempts.record_failure(error))?;
     let head = (reply.response.status(), reply.response.headers().clone());
     let _ = tokio::time::timeout(BODY_DRAIN_TIMEOUT, discard(reply)).await;
     Ok(head)
@@ -174,13 +169,8 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
         }
     }
     let host = HeaderValue::from_str(routed.host).ok();
-    prepare_upstream_headers(
-        (&mut headers, None),
-        request.version(),
-        client,
-        host.as_ref(),
-        &context.request_id,
-    );
+    let (version, request_id) = (request.version(), &context.request_id);
+    prepare_upstream_headers((&mut headers, None), version, client, host.as_ref(), request_id);
     // These describe the client's body or resource, and would make the service wait for a body or return 304.
     remove_matching(&mut headers, |name| {
         name.starts_with("if-") || matches!(name, "connection" | "content-length" | "host" | "range" | "te")
@@ -198,9 +188,8 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
         ("x-original-url", &url),
     ] {
         drop_with_aliases(&mut headers, name);
-        headers
-            .try_insert(name, HeaderValue::from_bytes(value.as_bytes()).ok()?)
-            .ok()?;
+        let value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
+        headers.try_insert(name, value).ok()?;
     }
     Some(headers)
 }

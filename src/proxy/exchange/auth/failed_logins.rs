@@ -42,10 +42,8 @@ pub(crate) fn has_failure_limit(routed: &RoutedRequest<'_, '_>) -> bool {
     let authenticates = route.external_auth.is_some()
         || route.basic_auth.is_some()
         || (route.authentication.as_ref()).is_some_and(|auth| !auth.exempts_method(routed.request.method()));
-    authenticates
-        && route
-            .destinations()
-            .any(|to| to.charge_plan.counts_failed_logins())
+    let counts_failures = |to: &Destination| to.charge_plan.counts_failed_logins();
+    authenticates && route.destinations().any(counts_failures)
 }
 
 /// Returns the status under which a denial by the external authentication service is counted. A redirect to a sign-in page
@@ -87,9 +85,8 @@ impl<'c> LoginAttempt<'c> {
         let hold_shadow = |charge: &Charge| {
             let (decision, mut reservation) = limiter.hold(&[*charge], wall_clock());
             reservation.let_in();
-            (decision.outcome == Outcome::Admitted)
-                .then_some(reservation)
-                .ok_or(charge.rule)
+            let is_admitted = decision.outcome == Outcome::Admitted;
+            is_admitted.then_some(reservation).ok_or(charge.rule)
         };
         Ok(Some(Box::new(Self {
             destination,
@@ -157,21 +154,19 @@ impl<'c> LoginAttempt<'c> {
 /// authentication, so the rules of all of the route's upstreams apply.
 fn failed_login_charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charges)> {
     let (shared, request) = (routed.context.shared(), routed.request);
-    let rules = shared.limiter().rules();
+    let limiter = shared.limiter();
+    let rules = limiter.rules();
     let (mut first, mut all) = (None, Charges::new());
     for destination in routed.route.destinations() {
         let of_subject =
             |subject: &RequestAttrs<'_>| destination.charge_plan.login_charges(subject, shared.hasher());
         for charge in with_request_attrs(routed, destination, of_subject) {
-            let is_new = !all
-                .iter()
-                .any(|known| (known.rule, known.key) == (charge.rule, charge.key));
+            let is_same = |known: &Charge| (known.rule, known.key) == (charge.rule, charge.key);
+            let is_new = !all.iter().any(is_same);
             if is_new && let Some(rule) = rules.get(charge.rule) {
                 first.get_or_insert(destination);
                 let head = (request.method(), request.headers());
-                let hits = shared
-                    .limiter()
-                    .request_cost((rule, &charge), None, head, wall_clock());
+                let hits = limiter.request_cost((rule, &charge), None, head, wall_clock());
                 all.push(Charge { hits, ..charge });
             }
         }
@@ -187,14 +182,9 @@ fn record_decision<'c>(
     charges: &[Charge],
     limits: &mut RateLimitState<'c>,
 ) -> Result<(), Rejection> {
+    let plan = &destination.charge_plan;
     with_request_attrs(routed, destination, |subject| {
-        limits.record_decision(
-            routed.context,
-            decision,
-            charges,
-            &destination.charge_plan,
-            subject,
-        )
+        limits.record_decision(routed.context, decision, charges, plan, subject)
     })
 }
 

@@ -68,11 +68,8 @@ pub(crate) async fn admit<'c>(
     }
     match edit {
         Some(BodyEdit { range, text }) => {
-            buffered.set_parts([
-                bytes.slice(..range.start),
-                Bytes::from(*text),
-                bytes.slice(range.end..),
-            ]);
+            let (before, after) = (bytes.slice(..range.start), bytes.slice(range.end..));
+            buffered.set_parts([before, Bytes::from(*text), after]);
         }
         None => buffered.set_parts([bytes]),
     }
@@ -102,9 +99,8 @@ async fn read_body(
     let mut codings = headers.get_all(CONTENT_ENCODING).iter();
     if !inbound.is_end_stream() && codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity"))
     {
-        return Err(invalid(
-            "`Content-Encoding` is not supported: send the request body uncompressed",
-        ));
+        let message = "`Content-Encoding` is not supported: send the request body uncompressed";
+        return Err(invalid(message));
     }
     let bytes_max = BODY_BYTES_MAX
         .min(routed.route.body_bytes_max().unwrap_or(u64::MAX))
@@ -117,13 +113,10 @@ async fn read_body(
             format!("the request body exceeds {bytes_max} bytes").into(),
         )),
         Err(BodyError::TooSlow) => Err(Rejection::ProtocolViolation(Violation::BodyTooSlow)),
-        Err(_) => {
-            let violation = context.connection.io_state().body_violation();
-            Err(violation.map_or(
-                Rejection::Upstream(UpstreamError::ClientGone),
-                Rejection::ProtocolViolation,
-            ))
-        }
+        Err(_) => match context.connection.io_state().body_violation() {
+            Some(violation) => Err(Rejection::ProtocolViolation(violation)),
+            None => Err(Rejection::Upstream(UpstreamError::ClientGone)),
+        },
     }
 }
 
@@ -158,10 +151,8 @@ fn select_destination<'c>(
         return Ok(routed.select_destination());
     }
     let unlisted = || {
-        Rejection::InvalidLlmRequest(
-            StatusCode::FORBIDDEN,
-            format!("the model `{model}` is not allowed").into(),
-        )
+        let message = format!("the model `{model}` is not allowed");
+        Rejection::InvalidLlmRequest(StatusCode::FORBIDDEN, message.into())
     };
     llm.destination(routed.route, model).ok_or_else(unlisted)
 }

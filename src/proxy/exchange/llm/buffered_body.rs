@@ -46,10 +46,8 @@ impl BufferedBody {
             worker: Rc::clone(worker),
             memory_budget_bytes_used: Cell::new(0),
         };
-        let (mut body, mut bytes) = (
-            ClientBody::new(inbound, connection.uploads(), bytes_max),
-            Vec::new(),
-        );
+        let mut body = ClientBody::new(inbound, connection.uploads(), bytes_max);
+        let mut bytes = Vec::new();
         // The pages take memory only when they are written.
         if bytes.try_reserve_exact(declared as usize).is_err() {
             return Ok(None);

@@ -72,9 +72,8 @@ impl<'c> RequestContext<'c> {
         if is_forward_auth {
             // A gRPC error has HTTP status 200, which the proxy that sent the subrequest would treat as an admission.
             audience.is_grpc = false;
-            invalid = forward_auth::restore_original_request(request, peer, config.client_ip_header())
-                .err()
-                .map(Box::new);
+            let restored = forward_auth::restore_original_request(request, peer, config.client_ip_header());
+            invalid = restored.err().map(Box::new);
         }
         Self {
             listener_index: listener,
@@ -144,17 +143,12 @@ impl<'c> RequestContext<'c> {
             return peer.address;
         }
         let config = self.shared().config();
-        *self
-            .client
-            .get_or_init(|| match &config.downstream.client_ip_header {
-                Some(name) => sole_address_in_header(headers, name).unwrap_or(peer.address),
-                None => client_ip(
-                    peer.address,
-                    headers,
-                    &config.proxy.trusted_proxies,
-                    peer.client_ip_header,
-                ),
-            })
+        let trusted_proxies = &config.proxy.trusted_proxies;
+        let find_client = || match &config.downstream.client_ip_header {
+            Some(name) => sole_address_in_header(headers, name).unwrap_or(peer.address),
+            None => client_ip(peer.address, headers, trusted_proxies, peer.client_ip_header),
+        };
+        *self.client.get_or_init(find_client)
     }
 }
 

@@ -21,14 +21,12 @@ pub(crate) fn restore_original_request<B>(
     client_ip_header: &str,
 ) -> Result<(), Rejection> {
     if !peer.is_trusted {
-        return Err(Rejection::Forbidden(
-            "forward auth is only available to `proxy.trusted_proxies`",
-        ));
+        let message = "forward auth is only available to `proxy.trusted_proxies`";
+        return Err(Rejection::Forbidden(message));
     }
     let headers = request.headers();
-    let [Some(method), Some(host), Some(uri)] = ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"]
-        .map(|name| single_header(headers, name))
-    else {
+    let names = ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"];
+    let [Some(method), Some(host), Some(uri)] = names.map(|name| single_header(headers, name)) else {
         return Err(Rejection::BadRequest(
             "forward auth requires exactly one X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri header",
         ));

@@ -131,9 +131,9 @@ impl ResponseBody {
         let data = frame.iter().flatten().find_map(Frame::data_ref);
         let is_complete = exchange_end == Some(ExchangeEnd::Complete);
         let filtered = meter.scan_response_chunk(data.map_or(&[], |data| data), is_complete);
-        exchange_end
-            .into_iter()
-            .for_each(|end| meter.charge_final_cost(end));
+        if let Some(end) = exchange_end {
+            meter.charge_final_cost(end);
+        }
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
             Some(_) if data.is_some() && exchange_end.is_some() => *polled = Poll::Ready(None),
@@ -202,15 +202,10 @@ impl Body for ResponseBody {
             ResponseSource::Local(text) => {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
-            ResponseSource::Upstream(..)
-                if self
-                    .meter
-                    .as_deref()
-                    .is_some_and(ResponseCostMeter::strips_usage_event) =>
-            {
-                SizeHint::new()
-            }
-            ResponseSource::Upstream(content, ..) => content.size_hint(),
+            ResponseSource::Upstream(content, ..) => match &self.meter {
+                Some(meter) if meter.strips_usage_event() => SizeHint::new(),
+                _ => content.size_hint(),
+            },
         }
     }
 }

@@ -50,14 +50,9 @@ impl ClientResponse {
                 let body = |text| ResponseBody::local(text, in_flight);
                 let is_llm = report.route().is_some_and(|route| route.llm.is_some());
                 let llm = is_llm.then(|| report.limits.llm_error(context.shared(), &rejection));
+                let (format, request_id) = (&context.reply_format, &context.request_id);
                 Self {
-                    response: render_rejection(
-                        &rejection,
-                        &context.reply_format,
-                        llm,
-                        &context.request_id,
-                        body,
-                    ),
+                    response: render_rejection(&rejection, format, llm, request_id, body),
                     origin: ResponseOrigin::Rejection(rejection),
                     ready_at: Instant::now(),
                 }
@@ -136,11 +131,8 @@ fn from_upstream(
     context: &RequestContext<'_>,
     mut in_flight: RequestGuard,
 ) -> Response<ResponseBody> {
-    let ForwardedResponse {
-        reply: UpstreamResponse { mut response, lease },
-        upgrade,
-        times,
-    } = upstream;
+    let (upgrade, times) = (upstream.upgrade, upstream.times);
+    let UpstreamResponse { mut response, lease } = upstream.reply;
     let version = response.version();
     let mut lines = response.body_mut().take_header_lines();
     let chosen = upgrade
@@ -181,18 +173,13 @@ fn from_upstream(
         fields.never_index_unique_values();
     }
     fields.append(&header::VIA, &hop_by_hop::via(version));
-    if let Some(id) = fields
-        .get(&X_REQUEST_ID)
-        .filter(|id| **id != context.request_id)
-        .cloned()
-    {
+    let upstream_id = fields.get(&X_REQUEST_ID);
+    if let Some(id) = upstream_id.filter(|id| **id != context.request_id).cloned() {
         fields.set_per_message_value(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
     }
     fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.sent_at - context.started_at));
-    fields.set_count(
-        &X_WEIR_UPSTREAM_LATENCY,
-        millis(times.received_at - times.sent_at),
-    );
+    let upstream_latency = millis(times.received_at - times.sent_at);
+    fields.set_count(&X_WEIR_UPSTREAM_LATENCY, upstream_latency);
     response.body_mut().header_lines = lines.unwrap_or_default();
     response
 }

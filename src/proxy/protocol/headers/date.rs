@@ -32,9 +32,8 @@ fn format_date(second: u64) -> HeaderValue {
     let timestamp = i64::try_from(second).ok();
     let timestamp = timestamp.and_then(|second| Timestamp::from_second(second).ok());
     let text = DateTimePrinter::new().timestamp_to_rfc9110_string(&timestamp.unwrap_or(Timestamp::MAX));
-    text.ok()
-        .and_then(|text| HeaderValue::try_from(text).ok())
-        .unwrap_or(HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"))
+    let value = text.ok().and_then(|text| HeaderValue::try_from(text).ok());
+    value.unwrap_or(HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"))
 }
 
 #[cfg(test)]

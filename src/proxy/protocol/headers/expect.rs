@@ -19,13 +19,10 @@ pub(crate) fn has_unsupported_expect(headers: &HeaderMap) -> bool {
 /// Returns the nonempty members of the `Expect` list (RFC 9110 §5.6.1).
 fn expectations(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
     let lines = has_header(headers, &header::EXPECT).then(|| headers.get_all(header::EXPECT));
-    let members = lines
-        .into_iter()
-        .flatten()
-        .flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
-    members
-        .map(<[u8]>::trim_ascii)
-        .filter(|member| !member.is_empty())
+    let lines = lines.into_iter().flatten();
+    let members = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
+    let members = members.map(<[u8]>::trim_ascii);
+    members.filter(|member| !member.is_empty())
 }
 
 fn is_continue(member: &[u8]) -> bool {

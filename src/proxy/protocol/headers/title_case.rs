@@ -43,9 +43,8 @@ impl TitleCase {
 
 /// Replaces `text` with its case-insensitive match in `known`. Returns whether there is one.
 fn apply_known_spelling(text: &mut [u8], known: &[impl AsRef<[u8]>]) -> bool {
-    let found = known
-        .iter()
-        .find(|known| known.as_ref().eq_ignore_ascii_case(text));
+    let mut spellings = known.iter();
+    let found = spellings.find(|known| known.as_ref().eq_ignore_ascii_case(text));
     found.map(|found| text.copy_from_slice(found.as_ref())).is_some()
 }
 

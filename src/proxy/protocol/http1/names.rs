@@ -26,9 +26,8 @@ known_names! {
 
 /// Parses a header name. Returns `None` if `name` is not an HTTP token or is too long.
 pub(super) fn parse_header_name(name: &[u8]) -> Option<HeaderName> {
-    let may_be_known = name
-        .first()
-        .is_some_and(|first| matches!(first | 0x20, b'p' | b's' | b't' | b'x'));
+    let first = name.first();
+    let may_be_known = first.is_some_and(|first| matches!(first | 0x20, b'p' | b's' | b't' | b'x'));
     let known = may_be_known.then(|| known(name)).flatten();
     known.or_else(|| HeaderName::from_bytes(name).ok())
 }

@@ -62,10 +62,8 @@ impl RequestReader {
         let mut words = line.splitn(2, |&byte| byte == b' ');
         let (method, target) = words.next().zip(words.next()).ok_or(Violation::RequestLine)?;
         *request.method_mut() = Method::from_bytes(method).map_err(|_| Violation::RequestLine)?;
-        let encoded = head
-            .needs_percent_encoding()
-            .then(|| target::percent_encode_target(target))
-            .flatten();
+        let encode = || target::percent_encode_target(target);
+        let encoded = head.needs_percent_encoding().then(encode).flatten();
         let target = encoded.map_or_else(|| head.slice_ref(target), Bytes::from);
         *request.uri_mut() = Uri::from_maybe_shared(target).map_err(|_| Violation::TargetTooLong)?;
         if head.is_http10() {
@@ -111,10 +109,8 @@ fn salvage_invalid_head<B>(head: &[u8], request: &mut Request<B>) {
 fn parse_field(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = line.split_at(memchr::memchr(b':', line)?);
     let value = Some(value.get(1..)?.trim_ascii()).filter(|value| value.is_ascii())?;
-    Some((
-        HeaderName::from_bytes(name).ok()?,
-        HeaderValue::from_bytes(value).ok()?,
-    ))
+    let name = HeaderName::from_bytes(name).ok()?;
+    Some((name, HeaderValue::from_bytes(value).ok()?))
 }
 
 #[cfg(test)]

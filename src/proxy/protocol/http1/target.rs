@@ -52,9 +52,8 @@ pub(crate) fn percent_encode_target(target: &[u8]) -> Option<Vec<u8>> {
 
 /// Applies [`percent_encode_target`] to the path and query of `uri`, unless the result is too long for a URI.
 pub(crate) fn percent_encode_uri(uri: &mut Uri) {
-    let encoded = uri
-        .path_and_query()
-        .and_then(|target| percent_encode_target(target.as_str().as_bytes()));
+    let sent = uri.path_and_query();
+    let encoded = sent.and_then(|target| percent_encode_target(target.as_str().as_bytes()));
     let Some(Ok(target)) = encoded.map(PathAndQuery::from_maybe_shared) else {
         return;
     };

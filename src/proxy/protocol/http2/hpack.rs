@@ -39,10 +39,8 @@ fn hash(bytes: &[u8]) -> u64 {
     let mix = |hash: u64, word: u64| (hash.rotate_left(26) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let (words, rest) = bytes.as_chunks();
     let last = rest.iter().fold(1, |word, &byte| word << 8 | u64::from(byte));
-    mix(
-        words.iter().map(|word| u64::from_le_bytes(*word)).fold(0, mix),
-        last,
-    )
+    let numbers = words.iter().map(|word| u64::from_le_bytes(*word));
+    mix(numbers.fold(0, mix), last)
 }
 
 #[cfg(test)]

@@ -203,9 +203,8 @@ impl RecvBody {
             };
             if let Some(data) = data {
                 state.stream.flow_control().release_capacity(data.len())?;
-                self.remaining_bytes = self
-                    .remaining_bytes
-                    .map(|remaining| remaining.saturating_sub(data.len() as u64));
+                let length = data.len() as u64;
+                self.remaining_bytes = self.remaining_bytes.map(|left| left.saturating_sub(length));
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
             self.may_have_more_data = false;
@@ -228,13 +227,10 @@ impl RecvBody {
 
 impl RecvState {
     fn start_reading(&mut self) {
-        if !matches!(
-            std::mem::replace(&mut self.phase, ReadPhase::Reading),
-            ReadPhase::Reading
-        ) {
-            self.connection
-                .bytes_awaiting_reader
-                .update(|total| total - self.queued_bytes);
+        let previous_phase = std::mem::replace(&mut self.phase, ReadPhase::Reading);
+        if !matches!(previous_phase, ReadPhase::Reading) {
+            let awaiting_bytes = &self.connection.bytes_awaiting_reader;
+            awaiting_bytes.update(|total| total - self.queued_bytes);
         }
     }
 

@@ -121,10 +121,8 @@ impl KeyExtractor {
         read: impl FnOnce(&Identity<'_>) -> R,
     ) -> Result<R, OnMissingKey> {
         let CountBy::Combination(combination) = &self.count_by else {
-            return Ok(read(&self.apply_missing_key_policy(
-                find_identity(&self.count_by, subject, self),
-                subject,
-            )?));
+            let found = find_identity(&self.count_by, subject, self);
+            return Ok(read(&self.apply_missing_key_policy(found, subject)?));
         };
         let mut identities = [Identity::All; CompositeKey::PARTS_MAX];
         let mut count = 0;
@@ -147,10 +145,7 @@ impl KeyExtractor {
     ) -> Result<Identity<'s>, KeyError> {
         let name = match part {
             KeyPart::CountBy(part) => return find_identity(part, subject, self),
-            KeyPart::ConsumerGroup => self
-                .group_chooser
-                .as_ref()
-                .and_then(|groups| groups.choose(subject)),
+            KeyPart::ConsumerGroup => self.group_chooser.as_ref().and_then(|it| it.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
             KeyPart::LlmModel => subject.llm_model,
         };
@@ -203,12 +198,10 @@ fn find_identity<'s>(
         CountBy::Path => Identity::Path(subject.rate_limit_path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
         CountBy::Route => Identity::Route(key.route.as_deref().unwrap_or(subject.route)),
-        CountBy::Upstream => Identity::Upstream(
-            key.upstream
-                .as_deref()
-                .or(subject.upstream)
-                .ok_or(KeyError::Missing)?,
-        ),
+        CountBy::Upstream => {
+            let upstream = key.upstream.as_deref().or(subject.upstream);
+            Identity::Upstream(upstream.ok_or(KeyError::Missing)?)
+        }
         CountBy::Consumer => Identity::Consumer(&caller()?.consumer.name),
         CountBy::Credential => {
             let caller = caller()?;
@@ -239,9 +232,8 @@ fn cookies<'h>(headers: &'h HeaderMap, name: &'h [u8]) -> impl Iterator<Item = &
     let pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));
     pairs.filter_map(move |pair| {
         let value = pair.trim_ascii().strip_prefix(name)?.strip_prefix(b"=")?;
-        let inner = value
-            .strip_prefix(b"\"")
-            .and_then(|value| value.strip_suffix(b"\""));
+        let after_quote = value.strip_prefix(b"\"");
+        let inner = after_quote.and_then(|value| value.strip_suffix(b"\""));
         Some(inner.unwrap_or(value))
     })
 }

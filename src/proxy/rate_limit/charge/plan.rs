@@ -409,12 +409,9 @@ impl ChargePlan {
         mut visit: impl FnMut(&Charge, &Identity<'_>),
     ) {
         for charge in charges {
-            let planned = self.rules.iter().find(|it| it.rule_index == charge.rule);
-            if let Some(planned) = planned {
+            if let Some(PlannedRule { key, .. }) = self.rules.iter().find(|it| it.rule_index == charge.rule) {
                 // A missing key was already handled when the charges were computed.
-                let _ = planned
-                    .key
-                    .with_identity(subject, |identity| visit(charge, identity));
+                let _ = key.with_identity(subject, |identity| visit(charge, identity));
             }
         }
     }

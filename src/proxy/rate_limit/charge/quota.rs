@@ -87,12 +87,10 @@ pub(crate) fn to_json(charges: impl Iterator<Item = Charge>, limiter: &Limiter, 
 impl<'r> LimitUsage<'r> {
     fn new(rule: &'r Rule, state: &WindowState, counted: u64) -> Self {
         let family = parent_rule_name(rule);
+        let suffix = rule.name.strip_prefix(family);
         Self {
             rule: family,
-            tier: rule
-                .name
-                .strip_prefix(family)
-                .and_then(|rest| rest.strip_prefix('/')),
+            tier: suffix.and_then(|rest| rest.strip_prefix('/')),
             period: state.label(),
             limit: state.limit,
             used: counted.max(state.limit.saturating_sub(state.remaining)),

@@ -1,6 +1,5 @@
 //! Matches a request against the clients that a rule includes, exempts or denies.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::HeaderName;
@@ -23,9 +22,8 @@ pub(super) struct RuleSelectors {
 impl RuleSelectors {
     /// Compiles the selectors of `rule`. Returns `None` if the rule has none, so that requests skip selector matching.
     pub(super) fn new(rule: &RuleDefinition, directory: &ConsumerIndex) -> Option<Arc<Self>> {
-        let only = [&rule.only, &rule.within]
-            .into_iter()
-            .filter(|list| !list.is_empty());
+        let lists = [&rule.only, &rule.within];
+        let only = lists.into_iter().filter(|list| !list.is_empty());
         rule.selectors().next().map(|_| {
             Arc::new(Self {
                 include: only.map(|list| SelectorSet::new(list, directory)).collect(),
@@ -58,11 +56,9 @@ impl RuleSelectors {
     /// Returns whether any list contains `directory` or a path in it.
     pub(super) fn has_path_selector_under(&self, directory: &str) -> bool {
         let sets = self.include.iter().chain([&self.exempt, &self.deny]);
-        let mut paths = sets.flat_map(|set| &set.paths);
-        paths.any(|path| {
-            path.strip_prefix(directory)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        })
+        let paths = sets.flat_map(|set| &set.paths);
+        let mut suffixes = paths.filter_map(|path| path.strip_prefix(directory));
+        suffixes.any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     fn evaluate(&self, subject: &RequestAttrs<'_>) -> RuleMatch {
@@ -84,11 +80,8 @@ struct SelectorSet {
 
 impl SelectorSet {
     fn new(list: &[RuleSelector], directory: &ConsumerIndex) -> Self {
-        let basic: &Vec<Selector> = &list
-            .iter()
-            .filter_map(RuleSelector::as_request_attribute)
-            .cloned()
-            .collect();
+        let attributes = list.iter().filter_map(RuleSelector::as_request_attribute);
+        let basic: &Vec<Selector> = &attributes.cloned().collect();
         let header = |selector: &Selector| match selector {
             Selector::Header(name, value) => Some((name.clone(), value.clone())),
             _ => None,
@@ -109,28 +102,17 @@ impl SelectorSet {
     }
 
     fn matches(&self, subject: &RequestAttrs<'_>) -> bool {
-        self.matches_address(subject.client_ip)
-            || subject
-                .caller
-                .as_ref()
-                .is_some_and(|caller| self.consumers.has(caller))
+        let (caller, model) = (subject.caller.as_ref(), subject.llm_model);
+        self.networks.contains(subject.client_ip)
+            || caller.is_some_and(|caller| self.consumers.has(caller))
             || self.matches_header(subject)
             || self.matches_path(subject.path)
             || self.other_selectors.iter().any(|selector| match selector {
                 RuleSelector::RequestAttribute(_) => false,
-                RuleSelector::Claim { name, value } => subject
-                    .caller
-                    .as_ref()
-                    .is_some_and(|it| it.has_claim(name, value)),
+                RuleSelector::Claim { name, value } => caller.is_some_and(|it| it.has_claim(name, value)),
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
-                RuleSelector::LlmModel(pattern) => subject
-                    .llm_model
-                    .is_some_and(|model| is_model_match(pattern, model)),
+                RuleSelector::LlmModel(pattern) => model.is_some_and(|model| is_model_match(pattern, model)),
             })
-    }
-
-    fn matches_address(&self, client: IpAddr) -> bool {
-        self.networks.contains(client)
     }
 
     fn matches_path(&self, path: &str) -> bool {

@@ -149,15 +149,12 @@ impl ResponseCostMeter {
         }
         let (tokens, estimate) = self.tokens_to_charge(ending);
         self.charged_tokens = Some(Box::new((tokens, estimate)));
-        let (parts, decider) = (
-            self.scanner.observed().tokens_by_model(tokens),
-            &self.metering.decider,
-        );
+        let parts = self.scanner.observed().tokens_by_model(tokens);
+        let decider = &self.metering.decider;
         let mut urgency = SyncAction::No;
         for charge in &mut self.charges {
-            let (Some(rule), Some(reservation)) =
-                (self.metering.rule(charge.rule_index), charge.reservation.take())
-            else {
+            let rule = self.metering.rule(charge.rule_index);
+            let (Some(rule), Some(reservation)) = (rule, charge.reservation.take()) else {
                 continue;
             };
             let token_cost = rule.token_cost.as_ref();

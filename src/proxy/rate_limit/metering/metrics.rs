@@ -63,14 +63,10 @@ impl RuleCostCounts {
 
     pub(super) fn unpriced(&self, model: &str) {
         self.price_fallbacks.add(1);
-        let (mut last, now) = (
-            self.unpriced.lock().unwrap_or_else(PoisonError::into_inner),
-            wall_clock(),
-        );
-        if last
-            .as_ref()
-            .is_none_or(|(name, at)| name == model || at.plus(EVENT_TTL) <= now)
-        {
+        let mut last = self.unpriced.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = wall_clock();
+        let is_replaceable = |(name, at): &(String, UnixMillis)| name == model || at.plus(EVENT_TTL) <= now;
+        if last.as_ref().is_none_or(is_replaceable) {
             *last = Some((model.to_owned(), now));
         }
     }
@@ -134,13 +130,9 @@ impl CostCounts {
     /// most one model per rule and worker.
     pub(crate) fn unpriced_models(&self, now: UnixMillis) -> BTreeSet<String> {
         let recent = |shard: &RuleCostCounts| {
-            let last = shard
-                .unpriced
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone();
-            last.filter(|(_, at)| at.plus(EVENT_TTL) > now)
-                .map(|(model, _)| model)
+            let last = shard.unpriced.lock().unwrap_or_else(PoisonError::into_inner);
+            let (model, at) = last.as_ref()?;
+            (at.plus(EVENT_TTL) > now).then(|| model.clone())
         };
         let models = self
             .0
@@ -151,9 +143,8 @@ impl CostCounts {
     /// Returns the number of estimates for each rule and reason.
     pub(crate) fn estimate_counts(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
         Estimate::ALL.into_iter().enumerate().flat_map(|(at, reason)| {
-            let sums = self
-                .sum_by_rule(|shard| &shard.estimates_by_reason[at])
-                .into_iter();
+            let sums = self.sum_by_rule(|shard| &shard.estimates_by_reason[at]);
+            let sums = sums.into_iter();
             sums.map(move |(rule, count)| (rule, reason.label(), count))
         })
     }

@@ -72,9 +72,7 @@ impl MeteredRules {
     }
 
     fn rule(&self, rule_index: usize) -> Option<&MeteredRule> {
-        let at = self
-            .rules
-            .binary_search_by_key(&rule_index, |(rule_index, _)| *rule_index);
+        let at = self.rules.binary_search_by_key(&rule_index, |(index, _)| *index);
         Some(&self.rules[at.ok()?].1)
     }
 }

@@ -216,14 +216,12 @@ impl JsonScanner {
         if is_object && self.role == Some(ValueRole::Error) {
             self.record_error(observed);
         }
+        let is_tracked_object = is_object && self.ignored_nesting_depth == 0;
         let scope = match self.role.take() {
-            _ if self.depth == 0 && self.ignored_nesting_depth == 0 && is_object => JsonScope::Root,
+            _ if self.depth == 0 && is_tracked_object => JsonScope::Root,
             Some(ValueRole::Delta | ValueRole::Container(JsonScope::Output)) => JsonScope::Output,
             Some(ValueRole::Container(scope)) if is_object != (scope == JsonScope::UsageIterations) => scope,
-            None if is_object
-                && self.ignored_nesting_depth == 0
-                && self.scope() == JsonScope::UsageIterations =>
-            {
+            None if is_tracked_object && self.scope() == JsonScope::UsageIterations => {
                 JsonScope::UsageIteration
             }
             _ => {

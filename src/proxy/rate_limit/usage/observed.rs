@@ -90,11 +90,8 @@ impl ObservedUsage {
             BodyPosition::BetweenDocuments => is_complete,
             BodyPosition::End => true,
         };
-        let has_output = self.text_bytes == 0
-            || self
-                .count(UsageField::Output)
-                .or(self.count(UsageField::Total))
-                .is_some();
+        let output_count = self.count(UsageField::Output).or(self.count(UsageField::Total));
+        let has_output = self.text_bytes == 0 || output_count.is_some();
         self.tokens_so_far()
             .filter(|_| has_ended && has_output && !self.is_provisional)
     }
@@ -167,33 +164,23 @@ impl ObservedUsage {
     }
 
     fn tokens_so_far(&self) -> Option<LlmTokens> {
-        let (read, written) = (
-            self.count(UsageField::CacheReadIncludedInInput),
-            self.count(UsageField::CacheWriteIncludedInInput),
-        );
+        let read = self.count(UsageField::CacheReadIncludedInInput);
+        let written = self.count(UsageField::CacheWriteIncludedInInput);
         // A proxy that translates between the APIs may report the same tokens under both names.
         let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
         let cache_write = written.max(self.count(UsageField::CacheWrite)).unwrap_or(0);
-        let (output, total) = (
-            self.count(UsageField::Output).unwrap_or(0),
-            self.count(UsageField::Total),
-        );
-        let from_prompt = self
-            .count(UsageField::Prompt)
-            .map(|prompt| prompt.saturating_sub(cache_read + cache_write));
-        let from_input = self
-            .count(UsageField::Input)
-            .map(|input| input.saturating_sub(read.unwrap_or(0) + written.unwrap_or(0)));
-        let input = match self.count(UsageField::Prompt) {
+        let output = self.count(UsageField::Output).unwrap_or(0);
+        let total = self.count(UsageField::Total);
+        let (prompt, input) = (self.count(UsageField::Prompt), self.count(UsageField::Input));
+        let from_prompt = prompt.map(|prompt| prompt.saturating_sub(cache_read + cache_write));
+        let from_input = input.map(|input| input.saturating_sub(read.unwrap_or(0) + written.unwrap_or(0)));
+        let input = match prompt {
             Some(1..) => from_prompt,
             _ => from_input.or(from_prompt),
         };
         let input = input.or(total.map(|total| total.saturating_sub(cache_read + cache_write + output)))?;
-        let output = output.max(
-            total
-                .unwrap_or(0)
-                .saturating_sub(input + cache_read + cache_write),
-        );
+        let all_input = input + cache_read + cache_write;
+        let output = output.max(total.unwrap_or(0).saturating_sub(all_input));
         let summed = |field: UsageField| {
             let counts = self.model_runs.iter().map(|one| one.token_counts[field as usize]);
             counts.map(u64::from).sum()

@@ -71,14 +71,11 @@ impl LlmRequest {
         if model.is_none() && root.first_present_key(&["messages", "input", "prompt"]).is_none() {
             return Err(LlmRequestError::NoModel);
         }
+        let edit = root.is_true("stream")?.then(|| plan_include_usage_edit(&root));
         Ok(Self {
             model,
             model_fallback_field: root.first_present_key(&["fallbacks", "models"]),
-            include_usage_edit: root
-                .is_true("stream")?
-                .then(|| plan_include_usage_edit(&root))
-                .transpose()?
-                .flatten(),
+            include_usage_edit: edit.transpose()?.flatten(),
         })
     }
 }
@@ -90,20 +87,16 @@ fn parse_model_name(json: &[u8]) -> Result<String, LlmRequestError> {
             && name.trim() == name
             && !name.contains(char::is_control)
     };
-    let invalid = LlmRequestError::WrongType(
-        "model",
-        "a string of 1 to 256 bytes without control characters or padding",
-    );
+    let expected = "a string of 1 to 256 bytes without control characters or padding";
+    let invalid = LlmRequestError::WrongType("model", expected);
     serde_json::from_slice(json).ok().filter(is_valid).ok_or(invalid)
 }
 
 fn plan_include_usage_edit(root: &ScannedObject<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
     let edit = |range, text| Ok(Some(BodyEdit { range, text }));
     let Some(range) = root.value_range("stream_options") else {
-        return edit(
-            root.start..root.start,
-            r#""stream_options":{"include_usage":true},"#,
-        );
+        let member = r#""stream_options":{"include_usage":true},"#;
+        return edit(root.start..root.start, member);
     };
     if root.value("stream_options").is_none() {
         return edit(range, r#"{"include_usage":true}"#);
@@ -175,10 +168,8 @@ impl<'j> ScannedObject<'j> {
         if !written.is_ascii() || written.contains(&b'\\') {
             let decoded = serde_json::from_slice::<String>(&self.json[key.start - 1..=key.end]);
             // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
-            let folded = decoded
-                .map_err(|_| LlmRequestError::Syntax(key.start))?
-                .to_uppercase();
-            name = folded.to_lowercase().into_bytes().into();
+            let decoded = decoded.map_err(|_| LlmRequestError::Syntax(key.start))?;
+            name = decoded.to_uppercase().to_lowercase().into_bytes().into();
         }
         let mut known = INSPECTED_KEYS.iter().zip(&mut self.inspected_value_ranges);
         match known.find(|(known, _)| normalized_key(known.as_bytes()).eq(normalized_key(&name))) {
@@ -216,9 +207,8 @@ impl<'j> ScannedObject<'j> {
 /// Returns the bytes of `key` with case differences and separators removed. Lenient parsers compare keys in this form.
 fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
     let bytes = key.iter().take_while(|byte| **byte != 0);
-    bytes
-        .filter(|byte| !matches!(byte, b'_' | b'-'))
-        .map(u8::to_ascii_lowercase)
+    let significant = bytes.filter(|byte| !matches!(byte, b'_' | b'-'));
+    significant.map(u8::to_ascii_lowercase)
 }
 
 /// Whether each byte value can be skipped: true for the bytes of numbers, literals, separators and whitespace. Comments and
@@ -267,9 +257,8 @@ impl Cursor<'_> {
     }
 
     fn expect(&mut self, byte: u8) -> Result<(), LlmRequestError> {
-        self.consume_if_next(byte)
-            .then_some(())
-            .ok_or(self.syntax_error())
+        let is_next = self.consume_if_next(byte);
+        is_next.then_some(()).ok_or(self.syntax_error())
     }
 
     /// Advances past the closing quote of a string, and returns the range of its content. The cursor must be just after the

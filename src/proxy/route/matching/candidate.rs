@@ -32,30 +32,20 @@ pub(crate) struct MatchCandidate {
 impl MatchCandidate {
     /// Returns a sort key that puts higher precedence first, among matches with the same path.
     pub(crate) fn rank(&self) -> (bool, Reverse<usize>, Reverse<usize>, bool) {
-        let RouteMatch {
-            methods,
-            headers,
-            query,
-            scheme,
-            ..
-        } = &self.conditions;
-        let (headers, query) = (Reverse(headers.len()), Reverse(query.len()));
-        (methods.is_empty(), headers, query, scheme.is_none())
+        let conditions = &self.conditions;
+        let (headers, query) = (Reverse(conditions.headers.len()), Reverse(conditions.query.len()));
+        let matches_any_method = conditions.methods.is_empty();
+        (matches_any_method, headers, query, conditions.scheme.is_none())
     }
 
     /// Returns whether `request` meets the conditions, testing the cheap ones first. Exact and prefix paths were already
     /// matched by the trie, so only a regex path is tested.
     pub(crate) fn matches(&self, request: &MatchInput<'_>) -> bool {
-        let RouteMatch {
-            path,
-            methods,
-            scheme,
-            ..
-        } = &self.conditions;
-        (methods.is_empty() || methods.contains(request.method))
-            && scheme.is_none_or(|scheme| scheme == request.scheme)
-            && meets_conditions(&self.conditions, request.headers, request.query)
-            && match path {
+        let conditions = &self.conditions;
+        (conditions.methods.is_empty() || conditions.methods.contains(request.method))
+            && conditions.scheme.is_none_or(|scheme| scheme == request.scheme)
+            && meets_conditions(conditions, request.headers, request.query)
+            && match &conditions.path {
                 PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Start(_) => true,
                 PathMatch::Regex(pattern) => pattern.matches(request.path.as_bytes()),
             }
@@ -65,12 +55,9 @@ impl MatchCandidate {
 /// Returns whether a request meets the header and query parts of `conditions`.
 #[inline]
 pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
-    let mut expected = conditions.headers.iter();
-    expected.all(|header| matches_header(header, headers))
-        && conditions
-            .query
-            .iter()
-            .all(|parameter| matches_query(parameter, query))
+    let (mut expected_headers, mut parameters) = (conditions.headers.iter(), conditions.query.iter());
+    expected_headers.all(|header| matches_header(header, headers))
+        && parameters.all(|parameter| matches_query(parameter, query))
 }
 
 fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {

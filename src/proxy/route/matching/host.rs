@@ -7,9 +7,8 @@ pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
     let host = without_port(host);
     let host = host.strip_suffix('.').unwrap_or(host);
     // There is no early exit, so that the loop is vectorized.
-    let has_uppercase = host
-        .bytes()
-        .fold(false, |has, byte| has | byte.is_ascii_uppercase());
+    let uppercase_flags = host.bytes().map(|byte| byte.is_ascii_uppercase());
+    let has_uppercase = uppercase_flags.fold(false, |has, is_uppercase| has | is_uppercase);
     if has_uppercase {
         Cow::Owned(host.to_ascii_lowercase())
     } else {

@@ -43,10 +43,8 @@ impl PathTrie {
             PathMatch::Regex(_) => &mut self.regex_matches,
             PathMatch::Exact(path) => &mut self.node_mut(Some(path)).exact_matches,
             PathMatch::Prefix(path) => {
-                let path = path.trim_end_matches('/');
-                &mut self
-                    .node_mut(Some(path).filter(|path| !path.is_empty()))
-                    .prefix_matches
+                let path = Some(path.trim_end_matches('/')).filter(|path| !path.is_empty());
+                &mut self.node_mut(path).prefix_matches
             }
             PathMatch::Start(path) => {
                 let (whole, part) = path.rsplit_once('/').unwrap_or(("", path));
@@ -120,11 +118,8 @@ impl Search<'_> {
     }
 
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
-        let is_match = |index: &usize| {
-            self.candidates
-                .get(*index)
-                .is_some_and(|one| one.matches(self.request))
-        };
+        let is_match =
+            |index: &usize| matches!(self.candidates.get(*index), Some(one) if one.matches(self.request));
         indexes.iter().copied().find(is_match)
     }
 }
@@ -135,10 +130,9 @@ impl TrieNode {
         let mut partials = self.partial_segments.iter();
         let known = partials.position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
-            let at = self
-                .partial_segments
-                .partition_point(|(it, _)| it.len() > part.len());
-            self.partial_segments.insert(at, (part.into(), Vec::new()));
+            let segments = &mut self.partial_segments;
+            let at = segments.partition_point(|(it, _)| it.len() > part.len());
+            segments.insert(at, (part.into(), Vec::new()));
             at
         });
         &mut self.partial_segments[at].1
@@ -147,10 +141,9 @@ impl TrieNode {
     /// Returns the partial-segment matches that are prefixes of `path`, which must pass through this node.
     fn partial_matches<'n>(&'n self, path: &'n str) -> impl Iterator<Item = &'n [usize]> {
         let below = path.get(self.path_len..).and_then(|rest| rest.strip_prefix('/'));
-        let partial = self.partial_segments.iter().filter(move |(part, _)| {
-            let begins = |rest: &str| rest.starts_with(&**part);
-            below.is_some_and(begins)
-        });
+        let is_prefix = move |part: &str| below.is_some_and(|rest| rest.starts_with(part));
+        let partial = self.partial_segments.iter();
+        let partial = partial.filter(move |(part, _)| is_prefix(part));
         partial.map(|(_, indexes)| indexes.as_slice())
     }
 }

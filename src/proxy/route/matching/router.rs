@@ -92,10 +92,9 @@ impl Router {
             });
             Arc::clone(index)
         };
-        let indexes = listeners.iter().map(index).collect();
         Self {
+            routes_by_listener: listeners.iter().map(index).collect(),
             candidates,
-            routes_by_listener: indexes,
         }
     }
 
@@ -103,9 +102,8 @@ impl Router {
     pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
         let find = |table: &PathTrie| table.find(&self.candidates, request);
         let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
-        let found = ranks
-            .iter()
-            .find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
+        let mut ranks = ranks.iter();
+        let found = ranks.find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
         let candidate = self.candidates.get(found?)?;
         Some(MatchedRoute {
             route: candidate.route,
@@ -167,15 +165,13 @@ impl HostIndex {
             let below = parents.filter_map(|parent| self.by_suffix.get(parent));
             let prefixes = dots().rev().filter_map(|dot| host.get(..dot));
             let above = prefixes.filter_map(|prefix| self.by_prefix.get(prefix));
-            let parent = (!self.by_parent_domain.is_empty())
-                .then(|| host.split_once('.'))
-                .flatten();
+            let has_child_wildcards = !self.by_parent_domain.is_empty();
+            let parent = has_child_wildcards.then(|| host.split_once('.')).flatten();
             let child = parent.and_then(|(_, parent)| self.by_parent_domain.get(parent));
             let exact = self.exact.get(host);
-            let named = exact.into_iter().chain(child).chain(below).chain(above);
-            let found = named.into_iter().find_map(|table| find(table));
-            if found.is_some() {
-                return found;
+            let mut named = exact.into_iter().chain(child).chain(below).chain(above);
+            if let Some(found) = named.find_map(|table| find(table)) {
+                return Some(found);
             }
         }
         find(&self.any_host)

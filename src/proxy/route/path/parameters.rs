@@ -93,9 +93,8 @@ pub(crate) fn route_with_parameters<'c>(
     }
     let literal = variants.first()?;
     let is_safe = |chosen: &PathVariant<'_>| {
-        variants
-            .iter()
-            .all(|other| chosen.is_as_strict_as(other, path.counted(), slashes))
+        let mut others = variants.iter();
+        others.all(|other| chosen.is_as_strict_as(other, path.counted(), slashes))
             && chosen.rewrites_consistently(request.path, &variants, slashes)
     };
     if is_safe(literal) {
@@ -106,11 +105,8 @@ pub(crate) fn route_with_parameters<'c>(
     // path's route. No route exposes the literal path on any other upstream.
     let is_exposed =
         !stripped.forwards_to_upstream() || stripped.config.upstreams().eq(literal.config.upstreams());
-    (is_exposed && is_safe(stripped)).then_some((
-        stripped.route,
-        stripped.matched,
-        PathForm::WithoutParameters,
-    ))
+    let resolved = (stripped.route, stripped.matched, PathForm::WithoutParameters);
+    (is_exposed && is_safe(stripped)).then_some(resolved)
 }
 
 /// Returns whether the route for the `sent` path is at least as restrictive as the route for its [`RequestPath::punctuation_decoded`] form.
@@ -197,9 +193,8 @@ impl PathVariant<'_> {
         served.extend(rate_limit_path(&sent, slashes));
         // Replacing the prefix of `/a;x` gives `/new/;x`, which stays below `/new`.
         let is_served = |path: &str| {
-            served
-                .iter()
-                .any(|one| one.trim_end_matches('/') == path.trim_end_matches('/'))
+            let path = path.trim_end_matches('/');
+            served.iter().any(|one| one.trim_end_matches('/') == path)
         };
         let mut compared = variants.iter().filter(|other| {
             let is_same_route = other.matched.route == self.matched.route;
@@ -223,13 +218,10 @@ impl PathVariant<'_> {
     /// Returns the normalized `path` after the route's rewrite.
     fn rewritten_path(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
         let changed = match self.path_rewrite() {
-            Some(change) => rewrite_path(
-                change,
-                self.matched.path,
-                (path, &RawPath::normally(path)),
-                slashes,
-            )
-            .ok()?,
+            Some(change) => {
+                let raw = RawPath::normally(path);
+                rewrite_path(change, self.matched.path, (path, &raw), slashes).ok()?
+            }
             None => path.to_owned(),
         };
         let changed = with_leading_slash(&changed);
@@ -255,9 +247,8 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
     };
     // Header and query changes are compared only if the routes share an upstream, because they are specific to a route's
     // upstreams.
-    let shares_upstream = route
-        .upstreams()
-        .any(|own| other.upstreams().any(|theirs| own == theirs));
+    let mut upstreams = route.upstreams();
+    let shares_upstream = upstreams.any(|own| other.upstreams().any(|theirs| own == theirs));
     let has_changes = || {
         equals_unless_other_default(&route.response_headers, &other.response_headers)
             && route.action.forwards().all(includes_changes)

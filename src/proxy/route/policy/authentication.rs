@@ -174,9 +174,8 @@ impl RouteAuth {
 
     /// Returns `target` without the credentials in its query, if it has any and `hide_credentials` is set.
     pub(crate) fn strip_query_credentials(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
-        self.hides_credentials
-            .then(|| without_credentials(&self.sources, target))
-            .flatten()
+        let sources = self.hides_credentials.then_some(&self.sources)?;
+        without_credentials(sources, target)
     }
 }
 

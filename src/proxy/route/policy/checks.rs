@@ -38,9 +38,7 @@ pub(crate) struct RequestPolicyState {
 impl RequestPolicyState {
     /// The `Cookie` header that the client will send from now on, if this request gets a session cookie.
     pub(crate) fn new_session_cookie_header(&self) -> Option<&HeaderMap> {
-        self.session
-            .as_ref()
-            .map(|session| &session.request_cookie_header)
+        Some(&self.session.as_ref()?.request_cookie_header)
     }
 }
 
@@ -79,9 +77,8 @@ impl PolicyChecks {
     }
 
     pub(crate) fn admits_user_agent(&self, headers: &HeaderMap) -> bool {
-        self.user_agents
-            .as_ref()
-            .is_none_or(|agents| check_user_agent(agents, headers).is_ok())
+        let agents = self.user_agents.as_ref();
+        agents.is_none_or(|agents| check_user_agent(agents, headers).is_ok())
     }
 
     /// Checks a request against the policies, and saves in `state` the values needed for the response. If the request is a CORS

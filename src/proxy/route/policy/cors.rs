@@ -27,16 +27,12 @@ pub(crate) struct Cors {
 impl Cors {
     pub(crate) fn new(config: &CorsConfig) -> Self {
         let names = |names: &[HeaderName]| join_names(names.iter().map(HeaderName::as_str));
+        let lists_methods = config.methods.iter().all(|method| method != "*");
+        let exposed = &*config.exposed_headers;
         Self {
-            allowed_methods: config
-                .methods
-                .iter()
-                .all(|method| method != "*")
-                .then(|| join_names(config.methods.iter().map(Method::as_str))),
+            allowed_methods: lists_methods.then(|| join_names(config.methods.iter().map(Method::as_str))),
             allowed_headers: config.headers.as_deref().map(names),
-            exposed_headers: Some(&*config.exposed_headers)
-                .filter(|exposed| !exposed.is_empty())
-                .map(names),
+            exposed_headers: (!exposed.is_empty()).then(|| names(exposed)),
             max_age: config.max_age.map(|age| HeaderValue::from(age.as_secs())),
             config: config.clone(),
         }

@@ -24,11 +24,8 @@ impl NewSession {
         if cookie(headers, config.name.as_bytes()).is_some() {
             return None;
         }
-        let pair = format!(
-            "{}={}",
-            config.name,
-            context.new_id(IdGenerator::Uuid).to_str().ok()?
-        );
+        let id = context.new_id(IdGenerator::Uuid);
+        let pair = format!("{}={}", config.name, id.to_str().ok()?);
         let mut set_cookie = format!("{pair}; {}", config.attributes);
         let is_secure = |attribute: &str| attribute.trim().eq_ignore_ascii_case("secure");
         if context.scheme() == UrlScheme::Https && !config.attributes.split(';').any(is_secure) {

@@ -37,8 +37,7 @@ pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Opti
         set_parameter(&mut parameters, name, value);
     }
     let added = changes.add.iter();
-    let added = added.map(|(name, value)| Parameter::new(name, value));
-    parameters.extend(added);
+    parameters.extend(added.map(|(name, value)| Parameter::new(name, value)));
     let raw: Vec<&str> = parameters.iter().map(|one| &*one.raw).collect();
     Some(raw.join("&")).filter(|query| !query.is_empty())
 }

@@ -46,10 +46,9 @@ impl Templates {
             _ => None,
         };
         (!templates.is_empty()).then(|| {
-            let patterns = matches.iter().filter_map(pattern).collect();
             Box::new(Self {
                 templates,
-                path_patterns: patterns,
+                path_patterns: matches.iter().filter_map(pattern).collect(),
             })
         })
     }
@@ -81,8 +80,7 @@ impl Templates {
             match self.templates.iter().find(is_source) {
                 None => Some(configured.clone()),
                 Some((_, template)) => {
-                    let expanded = template.work_out(&request);
-                    parse(expanded).filter(|value| !value.as_ref().is_empty())
+                    parse(template.work_out(&request)).filter(|it| !it.as_ref().is_empty())
                 }
             }
         };
@@ -98,12 +96,8 @@ impl Templates {
             filled
         };
         let [replace, set] = [&changes.replace, &changes.set].map(|pairs| replaced(pairs));
-        let added = |pairs: &[(N, V)]| {
-            let filled = pairs
-                .iter()
-                .filter_map(|(name, configured)| Some((name.clone(), value(configured)?)));
-            filled.collect()
-        };
+        let expand_pair = |(name, configured): &(N, V)| Some((name.clone(), value(configured)?));
+        let added = |pairs: &[(N, V)]| pairs.iter().filter_map(expand_pair).collect();
         Changes {
             remove,
             rename: changes.rename.clone(),
@@ -129,9 +123,8 @@ struct RequestContext<'r> {
 impl RequestContext<'_> {
     fn find_named_capture<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
         let mut patterns = self.path_patterns.iter();
-        patterns
-            .find_map(|pattern| pattern.capture(path, name))
-            .map(str::as_bytes)
+        let captured = patterns.find_map(|pattern| pattern.capture(path, name));
+        captured.map(str::as_bytes)
     }
 }
 

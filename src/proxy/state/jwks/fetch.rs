@@ -101,11 +101,9 @@ async fn fetch_document(url: &JwksUrl, keys: &JwksCache, connector: &Connector) 
         return Err(FetchError::Status(response.status()));
     }
     let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX);
-    Ok(body
-        .collect()
-        .await
-        .map_err(|_| FetchError::IncompleteOrOversizedBody)?
-        .to_bytes())
+    let collected = body.collect().await;
+    let collected = collected.map_err(|_| FetchError::IncompleteOrOversizedBody)?;
+    Ok(collected.to_bytes())
 }
 
 /// Reads the bearer token from `path`. The file is read for each fetch, because the kubelet rotates service account tokens.
