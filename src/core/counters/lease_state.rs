@@ -21,9 +21,8 @@ pub(crate) struct LeasedRow {
 
 impl LeasedRow {
     pub(crate) fn cluster_hits(&self) -> u64 {
-        self.view
-            .own
-            .saturating_add(self.view.peers.max(self.lease.peer_hits))
+        let peer_hits = self.view.peers.max(self.lease.peer_hits);
+        self.view.own.saturating_add(peer_hits)
     }
 
     /// Returns the hits that remain of the limit.
@@ -40,9 +39,8 @@ impl LeasedRow {
 impl Counters {
     /// Returns a snapshot of `row` with its lease; `None` if the row is gone, or not in gossip mode.
     pub(crate) fn leased_row(&self, row: RowRef, now: UnixMillis) -> Option<LeasedRow> {
-        let view = self
-            .view(row)
-            .filter(|view| view.mode == Some(SyncMode::Gossip))?;
+        let view = self.view(row);
+        let view = view.filter(|view| view.mode == Some(SyncMode::Gossip))?;
         let carried = view
             .slides()
             .then(|| self.carryover_hits_for_cost(&view.key, self.waiting().largest(row).max(1), now));
@@ -112,10 +110,8 @@ impl Counters {
         let Some(view) = self.view(row).filter(|view| !view.bounded) else {
             return;
         };
-        let remaining = view
-            .limit
-            .unwrap_or(0)
-            .saturating_sub(own.saturating_add(view.peers));
+        let total = own.saturating_add(view.peers);
+        let remaining = view.limit.unwrap_or(0).saturating_sub(total);
         let lease = self.lease(row).unwrap_or_default();
         let ceiling = lease.ceiling.max(own.saturating_add(self.lead().part(remaining)));
         self.set_lease(row, Lease { ceiling, ..lease });

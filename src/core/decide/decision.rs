@@ -17,6 +17,14 @@ pub struct Charge {
     pub hits: Hits,
 }
 
+impl Charge {
+    /// Returns a charge of one hit.
+    pub(crate) fn single_hit(rule: usize, key: KeyHash) -> Self {
+        let hits = Hits::ONE;
+        Self { rule, key, hits }
+    }
+}
+
 /// Whether a request is admitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outcome {

@@ -209,12 +209,9 @@ impl<'a> WindowView<'a> {
         let nodes = self.check.scope.node_count();
         let ceiling = self.counts.lease_ceiling(self.quota.count_max, nodes);
         let hits = self.check.charge.hits.get().into();
-        self.is_leased.then(|| {
-            (
-                TokenShortfall { row, hits },
-                ceiling.saturating_sub(self.counts.own),
-            )
-        })
+        let unused_hits = ceiling.saturating_sub(self.counts.own);
+        let shortfall = TokenShortfall { row, hits };
+        self.is_leased.then_some((shortfall, unused_hits))
     }
 
     /// Returns the state of the window for a request that it does not deny.

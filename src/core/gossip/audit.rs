@@ -112,10 +112,8 @@ impl OverAdmissionAudit {
             most: 0,
         };
         let next_end = row.until.plus(window.end.since(window.start));
-        let latest = self
-            .latest_windows
-            .entry(row.key.rule)
-            .or_insert((next_end, empty));
+        let entry = self.latest_windows.entry(row.key.rule);
+        let latest = entry.or_insert((next_end, empty));
         if latest.1.window.start < window.start {
             *latest = (next_end, empty);
         }
@@ -153,9 +151,8 @@ impl OverAdmissionAudit {
             }
             self.most_over_admitted_keys.remove(index);
         }
-        let index = self
-            .most_over_admitted_keys
-            .partition_point(|other| other.usage_permille() >= excess.usage_permille());
+        let keys = &self.most_over_admitted_keys;
+        let index = keys.partition_point(|other| other.usage_permille() >= excess.usage_permille());
         if index < OVER_ADMITTED_KEYS_MAX {
             self.most_over_admitted_keys.insert(index, excess);
             self.most_over_admitted_keys.truncate(OVER_ADMITTED_KEYS_MAX);

@@ -73,10 +73,8 @@ impl ClockMonitor {
         let mut update = ClockUpdate::default();
         let last = self.last_poll.replace(now).unwrap_or(now);
         self.detect_step(last, grace, now, &mut update);
-        let ended = self
-            .forward_step
-            .take_if(|step| step.correction_deadline <= now.monotonic);
-        if ended.is_some() {
+        let has_ended = |step: &mut ForwardStep| step.correction_deadline <= now.monotonic;
+        if self.forward_step.take_if(has_ended).is_some() {
             update.row_retention_change = Some(None);
         }
         if let Some(step) = &mut self.forward_step {

@@ -139,9 +139,8 @@ impl ClusterView {
     /// Returns the addresses of nodes that died without announcing their departure and have not come back.
     pub fn missing(&self) -> impl Iterator<Item = SocketAddr> {
         let is_back = |node: &NodeId| {
-            self.members
-                .iter()
-                .any(|member| member.live && member.replica.node == *node)
+            let mut members = self.members.iter();
+            members.any(|member| member.live && member.replica.node == *node)
         };
         let gone = self.members.iter().filter(|member| !member.live);
         gone.filter(move |member| {
@@ -260,10 +259,8 @@ impl MemberTable {
         self.dead
             .retain(|_, (since, _)| now.saturating_sub(*since) < DEAD_REPLICA_RETENTION);
         let seen: BTreeSet<&ReplicaId> = reports.iter().map(|report| &report.replica).collect();
-        let forgotten = self
-            .dead
-            .values()
-            .filter(|(_, dead)| !seen.contains(&dead.replica));
+        let dead_reports = self.dead.values();
+        let forgotten = dead_reports.filter(|(_, dead)| !seen.contains(&dead.replica));
         let forgotten: Vec<_> = forgotten.map(|(_, dead)| dead.clone()).collect();
         reports.extend(forgotten);
     }
@@ -273,10 +270,8 @@ impl MemberTable {
 /// seconds after a restart, and only the newer one counts.
 fn newest_generations(reports: &[MemberReport]) -> BTreeMap<NodeId, crate::replica::Generation> {
     // Later entries win, and the reports are sorted by generation.
-    reports
-        .iter()
-        .filter(|report| report.is_live)
-        .map(|report| (report.replica.node.clone(), report.replica.generation))
+    let live = reports.iter().filter(|report| report.is_live);
+    live.map(|report| (report.replica.node.clone(), report.replica.generation))
         .collect()
 }
 

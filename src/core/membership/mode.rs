@@ -113,10 +113,7 @@ impl ModeVersion {
     /// shares of them. A node that learns late of a switch away from it keeps bounded mode for windows that have begun. A node
     /// that started after earlier bounded windows applies those too.
     fn transitions(self, previous: ModeAnnouncement, now: UnixMillis) -> Vec<(SyncMode, UnixMillis)> {
-        let ModeAnnouncement {
-            set: previous,
-            vouched,
-        } = previous;
+        let (previous, vouched) = (previous.set, previous.vouched);
         let mut steps = Vec::new();
         if let Some(missed) = self.bounded_windows_missed_by(previous) {
             steps.push((SyncMode::Bounded, missed.from));
@@ -254,14 +251,8 @@ impl FromStr for ModeAnnouncement {
     type Err = ParseModeError;
     fn from_str(text: &str) -> Result<Self, ParseModeError> {
         let mut fields = text.split(':');
-        let version = fields
-            .next()
-            .and_then(|text| text.parse().ok())
-            .ok_or(ParseModeError)?;
-        let mode = fields
-            .next()
-            .and_then(|text| text.parse().ok())
-            .ok_or(ParseModeError)?;
+        let version = parse_field(fields.next())?;
+        let mode = parse_field(fields.next())?;
         let instants: Result<Vec<_>, _> = fields.take(5).map(str::parse).collect();
         let instants = instants.map_err(|_| ParseModeError)?;
         let (from, vouched, bounded) = match *instants.as_slice() {
@@ -284,6 +275,11 @@ impl FromStr for ModeAnnouncement {
         let is_valid = version <= ModeVersion::VERSION_MAX;
         is_valid.then_some(Self { set, vouched }).ok_or(ParseModeError)
     }
+}
+
+/// Parses a required field of a mode record.
+fn parse_field<T: FromStr>(field: Option<&str>) -> Result<T, ParseModeError> {
+    field.and_then(|text| text.parse().ok()).ok_or(ParseModeError)
 }
 
 #[cfg(test)]

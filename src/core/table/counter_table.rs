@@ -154,9 +154,8 @@ impl CounterTable {
             Some(CompanionKind::Ban) => self.ban_length_classes().mark_in_use(window),
             Some(CompanionKind::BucketLevel) => self.level_length_classes().mark_in_use(window),
             Some(CompanionKind::HoldGeneration) => {
-                self.companion_rows_in_use
-                    .hold_generations_until
-                    .fetch_max(window.end.0, Relaxed);
+                let in_use_until = &self.companion_rows_in_use.hold_generations_until;
+                in_use_until.fetch_max(window.end.0, Relaxed);
             }
             _ => {}
         }

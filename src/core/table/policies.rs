@@ -48,9 +48,8 @@ impl Policies {
     /// Returns the policy of `window` of `rule`; `None` for an unknown rule.
     pub(super) fn get(&self, rule: RuleId, window: Window) -> Option<WindowPolicy> {
         let current = self.current.load();
-        current
-            .get(&rule)
-            .map(|schedule| schedule.policy_at(window.start))
+        let schedule = current.get(&rule);
+        schedule.map(|schedule| schedule.policy_at(window.start))
     }
 
     /// Returns whether `rule` has a schedule that passes `test`.
@@ -72,9 +71,8 @@ impl Policies {
         let (history, schedules) = (self.schedule_history.load(), self.current.load());
         let history = history.get(&rule).into_iter().flatten();
         let current = (UnixMillis(u64::MAX), schedules.get(&rule)?);
-        let all = history
-            .map(|(until, schedule)| (*until, schedule))
-            .chain([current]);
+        let earlier = history.map(|(until, schedule)| (*until, schedule));
+        let all = earlier.chain([current]);
         let mut since = UnixMillis(0);
         let overlapping = all.filter(|(until, _)| {
             let since = std::mem::replace(&mut since, *until);

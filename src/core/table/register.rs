@@ -41,9 +41,8 @@ impl Registers<'_> {
     /// Returns the end of the ban that is active at `now`.
     pub(crate) fn banned_until(self, now: UnixMillis) -> Option<UnixMillis> {
         let windows = self.counters.ban_length_classes().windows_in_use(now);
-        windows
-            .filter_map(|window| self.ban_end_in_window(window, now))
-            .max()
+        let ends = windows.filter_map(|window| self.ban_end_in_window(window, now));
+        ends.max()
     }
 
     /// Returns the end of the ban in `window`, unless it has passed or was lifted.
@@ -121,12 +120,8 @@ impl Registers<'_> {
         let class = WindowLengthClass::covering(fill_time);
         self.write_bucket_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {
-            self.write_bucket_level(
-                WindowLengthClass::covering(full_at.since(now)),
-                full_at,
-                false,
-                now,
-            );
+            let longer_class = WindowLengthClass::covering(full_at.since(now));
+            self.write_bucket_level(longer_class, full_at, false, now);
         }
     }
 
@@ -147,10 +142,8 @@ impl Registers<'_> {
             version = (version.max(elapsed) + 1).min(LEVEL_VERSION_MAX);
         }
         let row = self.row_key(CompanionKind::BucketLevel, window);
-        if !self
-            .counters
-            .raise_register(&row, version << TIME_BITS | time, now)
-        {
+        let value = version << TIME_BITS | time;
+        if !self.counters.raise_register(&row, value, now) {
             self.counters.record_table_full_request();
             self.counters.rejected_level_count.fetch_add(1, Relaxed);
         }

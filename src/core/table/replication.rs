@@ -61,9 +61,8 @@ impl CounterTable {
     pub(crate) fn prefetch_rows<'a>(&self, keys: impl Iterator<Item = &'a RowKey>) {
         let mut last: Option<(RuleId, Window, Option<Arc<RowGroup>>)> = None;
         for key in keys {
-            let known = last
-                .take()
-                .filter(|(rule, window, _)| *rule == key.rule && *window == key.window);
+            let previous = last.take();
+            let known = previous.filter(|(rule, window, _)| *rule == key.rule && *window == key.window);
             let (.., group) = last.insert(
                 known.unwrap_or_else(|| (key.rule, key.window, self.find_group(key.rule, key.window))),
             );
@@ -79,9 +78,8 @@ impl CounterTable {
     /// [`TableFull`] when there is no room; nothing changed.
     pub(crate) fn find_or_insert(&self, key: &RowKey, now: UnixMillis) -> Result<RowRef, TableFull> {
         for _ in 0..ROW_RACE_ATTEMPTS_MAX {
-            let group = self
-                .find_or_create_group(key.rule, key.window, GroupCreationCause::PeerRow, now)
-                .ok_or(TableFull)?;
+            let group = self.find_or_create_group(key.rule, key.window, GroupCreationCause::PeerRow, now);
+            let group = group.ok_or(TableFull)?;
             let fingerprint = group.fingerprint(key.key);
             match self.locate_or_insert(&group, fingerprint, now) {
                 Ok(located) => {
@@ -166,10 +164,8 @@ impl CounterTable {
     ///
     /// A row that may have tokens is kept, because removing it would make its window start without tokens.
     pub(crate) fn remove_future_row(&self, row: RowRef) -> bool {
-        let is_removable = self
-            .rows
-            .group_of(row)
-            .is_some_and(|group| !group.has_bounded_mode_rows());
+        let group = self.rows.group_of(row);
+        let is_removable = group.is_some_and(|group| !group.has_bounded_mode_rows());
         if is_removable {
             self.rows.remove_if_unreserved(row);
         }

@@ -44,10 +44,8 @@ pub(crate) fn carryover_hits(
     // The most hits within the last period that a client at the permitted rate can have made.
     let overlap = (previous.last_hit_offset_ms.min(length) + left).saturating_sub(length);
     let at_rate = mul_div_ceil(request.limit, overlap, length);
-    at_rate.clamp(
-        weighted.saturating_sub(carryover_discount_max(previous, request, length)),
-        weighted,
-    )
+    let discount_max = carryover_discount_max(previous, request, length);
+    at_rate.clamp(weighted.saturating_sub(discount_max), weighted)
 }
 
 /// Returns the maximum number of hits that may be subtracted from the weighted count of the `previous` window. This is the
@@ -115,11 +113,8 @@ fn carryover_decayed_at(
     };
     let last_hit_ms = previous.last_hit_offset_ms.min(length);
     let at_rate = last_hit_ms.saturating_sub(span(room, request.limit));
-    UnixMillis(
-        window.start.0
-            + time_to_decay(room)
-                .min(time_to_decay(room + carryover_discount_max(previous, request, length)).max(at_rate)),
-    )
+    let discounted = time_to_decay(room + carryover_discount_max(previous, request, length));
+    UnixMillis(window.start.0 + time_to_decay(room).min(discounted.max(at_rate)))
 }
 
 fn window_length_ms(window: Window) -> u64 {
@@ -192,16 +187,14 @@ impl CounterTable {
     /// Records that the row in `slot`, of the sliding `window`, counted a hit at `now`.
     pub(crate) fn record_last_hit_time(&self, slot: u32, window: Window, now: UnixMillis) {
         let elapsed = now.min(window.end).0.saturating_sub(window.start.0);
-        self.rows
-            .slot(slot)
-            .raise_last_hit_offset(elapsed / last_hit_resolution_ms(window));
+        let slot = self.rows.slot(slot);
+        slot.raise_last_hit_offset(elapsed / last_hit_resolution_ms(window));
     }
 
     /// Returns the milliseconds from the start of `window` to the last known hit of `row`, rounded down.
     pub(crate) fn last_hit_offset_ms(&self, row: RowRef, window: Window) -> u64 {
-        self.rows
-            .slot_of(row)
-            .map_or(0, |slot| slot.last_hit_offset() * last_hit_resolution_ms(window))
+        let slot = self.rows.slot_of(row);
+        slot.map_or(0, |slot| slot.last_hit_offset() * last_hit_resolution_ms(window))
     }
 }
 

@@ -38,9 +38,8 @@ impl LeaseQueueTicket {
             return Poll::Ready(None);
         }
         loop {
-            let leases = checks
-                .iter()
-                .filter_map(|check| unused_lease_hits(check, counters, request.now.wall));
+            let unused_hits = |check| unused_lease_hits(check, counters, request.now.wall);
+            let leases = checks.iter().filter_map(unused_hits);
             let (rows, unused): (SmallVec<[TokenShortfall; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
             let is_new = self.handle.as_ref().is_none_or(|handle| !handle.is_for(&rows));
             if is_new {

@@ -116,16 +116,11 @@ impl Admission {
         if limiter.is_in_touch(now.wall) || !limiter.relies_on_peers(charges, now.wall) {
             return false;
         }
-        let until = stall.map_or_else(
-            || now.monotonic + self.state.wait_limits().lease,
-            |it| it.deadline,
-        );
-        let waits = now.monotonic < until;
-        let retry_at = waits.then(|| until.min(now.monotonic + CATCH_UP_POLL_INTERVAL));
-        self.catch_up_wait = Some(NodeCatchUpWait {
-            deadline: until,
-            retry_at,
-        });
+        let new_deadline = || now.monotonic + self.state.wait_limits().lease;
+        let deadline = stall.map_or_else(new_deadline, |it| it.deadline);
+        let waits = now.monotonic < deadline;
+        let retry_at = waits.then(|| deadline.min(now.monotonic + CATCH_UP_POLL_INTERVAL));
+        self.catch_up_wait = Some(NodeCatchUpWait { deadline, retry_at });
         self.state.wakes_replication |= waits;
         waits
     }

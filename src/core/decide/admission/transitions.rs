@@ -137,11 +137,10 @@ impl StageRunner<'_> {
                 ..queue
             });
             let claim = PoolRequest::new(limiter.counters(), head, 1, behind_first, now.wall)?;
-            let until = now.monotonic + queue.wait_max;
             Some(AdmissionStage::Queued(Box::new(QueueWait {
                 charge,
                 queue_head_claim: claim,
-                deadline: until,
+                deadline: now.monotonic + queue.wait_max,
             })))
         });
         joined.map_or_else(|| self.deny_queued(&charge), Continue)
@@ -249,10 +248,8 @@ impl StageRunner<'_> {
         match self.plan.lease_ticket.get_or_insert_default().poll(self.request) {
             Poll::Ready(Some(denial)) => self.queue_or_deny(denial),
             Poll::Pending if self.request.now.monotonic < until => {
-                (
-                    self.state.wakes_replication,
-                    self.state.wait_history.waited_for_lease,
-                ) = (true, true);
+                self.state.wakes_replication = true;
+                self.state.wait_history.waited_for_lease = true;
                 Break(AdmissionStage::AwaitLeases { until })
             }
             _ => self.claim_next_pool(),

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use weir_rules::Period;
 
-use super::decision::{Decision, DenialReason, Outcome, WindowState};
+use super::decision::{Decision, DenialReason, WindowState};
 use super::rules::active::Rules;
 use crate::number::header_value;
 
@@ -144,15 +144,12 @@ pub fn write_headers(
     if !settings.hidden {
         write_styled_headers(decision, names, settings.style, headers);
     }
-    if let Outcome::Denied { window } = decision.outcome
-        && let Some(denier) = decision.windows.get(window)
+    if let Some(denier) = decision.denier()
         && settings.explains_denials
     {
         let rule = names.rule_name(denier.rule);
-        headers.set(
-            &X_WEIR_DENIED,
-            &denial_header_value(rule, Some(denier.label()), decision.reason),
-        );
+        let explanation = denial_header_value(rule, Some(denier.label()), decision.reason);
+        headers.set(&X_WEIR_DENIED, &explanation);
     }
 }
 
@@ -170,8 +167,7 @@ fn write_styled_headers(
         let reported = decision.windows.iter().filter(|window| is_ietf(window));
         structured::write_structured_headers(reported, names, headers);
     }
-    if let Outcome::Denied { window } = decision.outcome
-        && let Some(denier) = decision.windows.get(window)
+    if let Some(denier) = decision.denier()
         && style(denier) != HeaderStyle::None
     {
         headers.set_number(&RETRY_AFTER, denier.reset_seconds);
@@ -186,11 +182,8 @@ pub fn denial_explanation(rule: &str, window: Option<Period>, reason: DenialReas
 
 fn denial_header_value(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderValue {
     let window = window.map_or(String::new(), |label| format!(";window=\"{label}\""));
-    let text = format!(
-        "{}{window};reason=\"{}\"",
-        structured::quote(rule),
-        reason.label()
-    );
+    let quoted_rule = structured::quote(rule);
+    let text = format!("{quoted_rule}{window};reason=\"{}\"", reason.label());
     HeaderValue::try_from(text).expect("names are written in visible ASCII")
 }
 

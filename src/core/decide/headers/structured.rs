@@ -25,20 +25,13 @@ pub(crate) fn write_structured_headers<'w>(
         let name = format!("{}-{}", names.rule_name(window.rule), window.label());
         let name = quote(&name);
         let length = window.period.nominal().as_millis().div_ceil(1000);
+        let (limit, remaining, reset) = (window.limit, window.remaining, window.reset_seconds);
         // Writing to a string does not fail.
-        let _ = write!(
-            available,
-            "{separator}{name};a={};w={}",
-            window.remaining, window.reset_seconds
-        );
+        let _ = write!(available, "{separator}{name};a={remaining};w={reset}");
         let _ = if window.is_concurrency() {
-            write!(
-                policies,
-                "{separator}{name};q={};qu=\"concurrent-requests\"",
-                window.limit
-            )
+            write!(policies, "{separator}{name};q={limit};qu=\"concurrent-requests\"")
         } else {
-            write!(policies, "{separator}{name};q={};w={length}", window.limit)
+            write!(policies, "{separator}{name};q={limit};w={length}")
         };
     }
     for (name, text) in [(RATELIMIT, available), (RATELIMIT_POLICY, policies)] {

@@ -71,10 +71,8 @@ impl Limiter {
         };
         let extra = table.non_window_limits(charge.rule);
         let bans = extra.and_then(|extra| {
-            extra
-                .ban
-                .as_ref()
-                .zip(extra.ban_registers(&self.counters, charge.key))
+            let registers = extra.ban_registers(&self.counters, charge.key);
+            extra.ban.as_ref().zip(registers)
         });
         // A request that waited can be denied after its key was banned.
         let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_none())
@@ -112,24 +110,18 @@ impl Limiter {
         };
         let windows = self.peek_windows(table, charges, now);
         let buckets = charges.iter().filter_map(|charge| {
-            let bucket = table
-                .non_window_limits(charge.rule)?
-                .bucket_of(&self.counters, charge.key, now)?;
-            Some(
-                bucket
-                    .for_key(charge.key)
-                    .status(&self.counters, bucket.cost(charge), now)
-                    .cost_fits_at,
-            )
+            let limits = table.non_window_limits(charge.rule)?;
+            let bucket = limits.bucket_of(&self.counters, charge.key, now)?;
+            let pool = bucket.for_key(charge.key);
+            Some(pool.status(&self.counters, bucket.cost(charge), now).cost_fits_at)
         });
         let bans = charges.iter().filter_map(|charge| {
             let extra = table.non_window_limits(charge.rule)?;
             extra.ban_registers(&self.counters, charge.key)?.banned_until(now)
         });
         let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
-        let longest = waits
-            .chain(windows.denier().map(|state| state.reset_seconds))
-            .max();
+        let window_wait = windows.denier().map(|state| state.reset_seconds);
+        let longest = waits.chain(window_wait).max();
         if let Some(state) = decision.windows.get_mut(window) {
             state.reset_seconds = state.reset_seconds.max(longest.unwrap_or(0));
         }
@@ -200,9 +192,8 @@ impl Limiter {
     /// then wakes replication.
     pub fn lift_ban(&self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let table = self.table.load();
-        table
-            .non_window_limits(index)
-            .is_some_and(|extra| self.lift_ban_of(extra, key, now))
+        let limits = table.non_window_limits(index);
+        limits.is_some_and(|extra| self.lift_ban_of(extra, key, now))
     }
 
     fn lift_ban_of(&self, extra: &NonWindowLimits, key: KeyHash, now: UnixMillis) -> bool {
@@ -225,10 +216,8 @@ impl Limiter {
     pub fn bans(&self, now: UnixMillis) -> Vec<Ban> {
         let table = self.table.load();
         let extras = table.all_non_window_limits().filter_map(|(index, extra)| {
-            Some((
-                extra.ban.as_ref()?.id.companion(CompanionKind::Ban),
-                (index, extra),
-            ))
+            let ban_id = extra.ban.as_ref()?.id.companion(CompanionKind::Ban);
+            Some((ban_id, (index, extra)))
         });
         let extras: HashMap<_, _> = extras.collect();
         let mut bans = Vec::new();
@@ -236,9 +225,8 @@ impl Limiter {
             self.counters.for_each_live(|_, view| {
                 let RowKey { rule, window, key } = view.key;
                 if let Some(&(rule, extra)) = extras.get(&rule)
-                    && let Some(until) = extra
-                        .ban_registers(&self.counters, key)
-                        .and_then(|bans| bans.ban_end_in_window(window, now))
+                    && let Some(registers) = extra.ban_registers(&self.counters, key)
+                    && let Some(until) = registers.ban_end_in_window(window, now)
                 {
                     bans.push(Ban { rule, key, until });
                 }
@@ -250,11 +238,8 @@ impl Limiter {
         let families: HashMap<_, _> = families.collect();
         self.clients().for_each(OverrideKind::Ban, now, |ban| {
             let (key, until) = (ban.client.key(), ban.expires_at());
-            bans.extend(
-                families
-                    .get(&ban.client.rule_family())
-                    .map(|&rule| Ban { rule, key, until }),
-            );
+            let rule = families.get(&ban.client.rule_family());
+            bans.extend(rule.map(|&rule| Ban { rule, key, until }));
         });
         bans.sort_unstable_by_key(|ban| (ban.rule, ban.key, std::cmp::Reverse(ban.until)));
         bans.dedup_by_key(|ban| (ban.rule, ban.key));

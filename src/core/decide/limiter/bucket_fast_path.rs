@@ -22,9 +22,8 @@ impl Limiter {
             return None;
         }
         let bucket = extra.bucket_of(counters, charge.key, now)?;
-        let (status, wakes) = bucket
-            .for_key(charge.key)
-            .take(counters, bucket.cost(charge), now)?;
+        let pool = bucket.for_key(charge.key);
+        let (status, wakes) = pool.take(counters, bucket.cost(charge), now)?;
         let state = bucket.to_window_state(charge.rule, status, false, now);
         let mut decision = Decision {
             due: if wakes { SyncAction::Wake } else { SyncAction::No },

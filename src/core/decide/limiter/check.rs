@@ -74,14 +74,12 @@ impl Limiter {
         decision: &mut Decision,
     ) {
         let table = self.table.load();
+        let has_only_windows = |charge: &Charge| table.non_window_limits(charge.rule).is_none();
         if let [charge] = charges
             && let Some(entry) = table.single_window(charge.rule)
         {
             self.check_single_window(&table, (entry, charge), scope, now, decision);
-        } else if charges
-            .iter()
-            .all(|charge| table.non_window_limits(charge.rule).is_none())
-        {
+        } else if charges.iter().all(has_only_windows) {
             *decision = self.check_all_windows(&table, charges, scope, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
@@ -132,13 +130,8 @@ impl Limiter {
                     check.state(window, quota.limit, 0, now)
                 }
                 CheckResult::Rejected { created, .. } => {
-                    *decision = build_denial(
-                        &[check],
-                        &self.counters,
-                        ReserveFailure::WindowFull(0),
-                        created,
-                        now,
-                    );
+                    let failure = ReserveFailure::WindowFull(0);
+                    *decision = build_denial(&[check], &self.counters, failure, created, now);
                     return;
                 }
             };
@@ -205,11 +198,8 @@ impl Limiter {
                     continue;
                 }
                 CheckResult::AdmittedUncounted { window, quota } => {
-                    held.push(ReservedSlot {
-                        slot: None,
-                        window,
-                        quota,
-                    });
+                    let slot = None;
+                    held.push(ReservedSlot { slot, window, quota });
                     continue;
                 }
                 CheckResult::Rejected { created, .. } => {
@@ -336,11 +326,8 @@ impl Limiter {
     pub fn peek(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let table = self.table.load();
         let mut decision = self.peek_windows(&table, charges, now);
-        if table.has_operator_bans()
-            || charges
-                .iter()
-                .any(|charge| table.non_window_limits(charge.rule).is_some())
-        {
+        let has_other_limits = |charge: &Charge| table.non_window_limits(charge.rule).is_some();
+        if table.has_operator_bans() || charges.iter().any(has_other_limits) {
             self.peek_non_window_limits(&table, charges, &mut decision, now);
         }
         decision
@@ -355,13 +342,8 @@ impl Limiter {
                 let (state, denial) = peek_window(&WindowCheck { entry, charge, scope }, &self.counters, now);
                 let wait = Some((state.reset_seconds, state.window.end));
                 if let Some(denial) = denial.filter(|_| wait > longest) {
-                    (longest, outcome, reason) = (
-                        wait,
-                        Outcome::Denied {
-                            window: windows.len(),
-                        },
-                        denial,
-                    );
+                    let window = windows.len();
+                    (longest, outcome, reason) = (wait, Outcome::Denied { window }, denial);
                 }
                 windows.push(state);
             }

@@ -118,18 +118,14 @@ impl Limiter {
             .map(|(_, extra)| (extra.queue_head_rule_id(), extra))
             .collect();
         for (_, extra) in table.all_non_window_limits() {
-            let previous = previous
-                .get(&extra.queue_head_rule_id())
-                .and_then(|extra| extra.bucket_definition());
+            let previous_limits = previous.get(&extra.queue_head_rule_id());
+            let previous = previous_limits.and_then(|extra| extra.bucket_definition());
             if let Some((bucket, previous)) = extra.bucket_definition().zip(previous) {
                 bucket.inherit_levels(previous, &self.counters, now);
             }
         }
-        pools.set_configured_buckets(
-            table
-                .all_non_window_limits()
-                .filter_map(|(_, extra)| extra.bucket_definition()),
-        );
+        let limits = table.all_non_window_limits();
+        pools.set_configured_buckets(limits.filter_map(|(_, extra)| extra.bucket_definition()));
         self.rule_table_generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision that uses the previous table may count in a row in local mode after this scan has passed the row. That

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use smallvec::SmallVec;
-use weir_rules::{GossipSendThresholds, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+use weir_rules::{GossipSendThresholds, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 use super::decision::{Charge, WindowState};
 use super::resets::ResetError;
@@ -64,9 +64,8 @@ impl Limiter {
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
         counters.client_store().configure(table.family_ids());
-        let buckets = table
-            .all_non_window_limits()
-            .filter_map(|(_, extra)| extra.bucket_definition());
+        let limits = table.all_non_window_limits();
+        let buckets = limits.filter_map(|(_, extra)| extra.bucket_definition());
         counters.pools().set_configured_buckets(buckets);
         Self {
             table: ArcSwap::from_pointee(table),
@@ -149,11 +148,7 @@ impl Limiter {
         if let Some(extra) = extra {
             self.reset_non_window_limits(extra, key, now);
         }
-        let charge = Charge {
-            rule: index,
-            key,
-            hits: Hits::ONE,
-        };
+        let charge = Charge::single_hit(index, key);
         Ok(self.peek(&[charge], now).windows)
     }
 

@@ -45,19 +45,13 @@ impl Limiter {
     #[must_use]
     pub fn adjust(&self, index: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
         let (table, counters) = (self.table.load(), &*self.counters);
-        let charge = &Charge {
-            rule: index,
-            key,
-            hits: Hits::ONE,
-        };
+        let charge = &Charge::single_hit(index, key);
         let mut usage = KeyUsage::default();
         for entry in table.windows(index) {
             let (scope, window) = (LeaseScope::FREE, entry.period.window_at(now));
             let check = WindowCheck { entry, charge, scope };
-            let (row, mode) = (
-                check.row_key(counters, window),
-                entry.schedule.policy_at(window.start).mode,
-            );
+            let row = check.row_key(counters, window);
+            let mode = entry.schedule.policy_at(window.start).mode;
             let changed = match change {
                 Adjustment::Count(0) => None,
                 Adjustment::Count(hits) => {
@@ -78,14 +72,12 @@ impl Limiter {
             let total = counters.counts_of(&row).total_in(mode);
             let used = total.saturating_add(quota.limit).saturating_sub(quota.count_max);
             if let Some(changed) = changed {
-                usage.due = usage
-                    .due
-                    .max(self.sync_action_for(&changed, mode, (used, quota.limit)));
+                let action = self.sync_action_for(&changed, mode, (used, quota.limit));
+                usage.due = usage.due.max(action);
             }
             let remaining = quota.limit.saturating_sub(used);
-            usage
-                .windows
-                .push(check.state(window, quota.limit, remaining, now));
+            let state = check.state(window, quota.limit, remaining, now);
+            usage.windows.push(state);
             usage.used.push(used);
         }
         usage
@@ -96,11 +88,7 @@ impl Limiter {
     #[must_use]
     pub fn exceeds_counted(&self, index: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
         let counters = &*self.counters;
-        let charge = &Charge {
-            rule: index,
-            key,
-            hits: Hits::ONE,
-        };
+        let charge = &Charge::single_hit(index, key);
         self.table.load().windows(index).iter().any(|entry| {
             let (scope, window) = (LeaseScope::FREE, entry.period.window_at(now));
             let check = WindowCheck { entry, charge, scope };
@@ -121,18 +109,9 @@ impl Limiter {
         if limit.is_none() && !self.counters.has_per_request_limits(now) {
             return;
         }
-        let charge = Charge {
-            rule: index,
-            key,
-            hits: Hits::ONE,
-        };
-        for entry in self
-            .table
-            .load()
-            .windows(index)
-            .iter()
-            .filter(|entry| entry.has_refunds)
-        {
+        let charge = Charge::single_hit(index, key);
+        let table = self.table.load();
+        for entry in table.windows(index).iter().filter(|entry| entry.has_refunds) {
             let row = self.row_key_for(entry, &charge, now);
             if entry.schedule.policy_at(row.window.start).mode != SyncMode::Bounded {
                 self.counters.set_per_request_limit(&row, limit, now);
@@ -158,10 +137,8 @@ impl Limiter {
                 replica_count: replicas,
             }
         };
-        let is_urgent = matches!(
-            change.urgency(self.send_thresholds),
-            PushUrgency::Now | PushUrgency::Batchable
-        );
+        let urgency = change.urgency(self.send_thresholds);
+        let is_urgent = matches!(urgency, PushUrgency::Now | PushUrgency::Batchable);
         if is_urgent && mode == SyncMode::Gossip {
             SyncAction::Await
         } else {
@@ -218,9 +195,8 @@ impl Limiter {
         let held: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_held).collect();
         if !held.is_empty() {
             let reservation = self.reserve_counted(&held, decision, now);
-            decision.due = decision
-                .due
-                .max(self.settle(reservation, &mut [], |_, hits| hits.get().into()));
+            let action = self.settle(reservation, &mut [], |_, hits| hits.get().into());
+            decision.due = decision.due.max(action);
         }
     }
 
@@ -239,13 +215,12 @@ impl Limiter {
         }
         let (table, counters, scope) = (self.table.load(), &*self.counters, LeaseScope::FREE);
         let windows = table.windows(charge.rule).iter().map(|entry| {
-            WindowCheck { entry, charge, scope }
-                .quota(counters, entry.period.window_at(now), None, now)
-                .limit
+            let check = WindowCheck { entry, charge, scope };
+            let window = entry.period.window_at(now);
+            check.quota(counters, window, None, now).limit
         });
-        let bucket = table
-            .non_window_limits(charge.rule)
-            .and_then(|extra| extra.bucket_of(counters, charge.key, now));
+        let limits = table.non_window_limits(charge.rule);
+        let bucket = limits.and_then(|extra| extra.bucket_of(counters, charge.key, now));
         let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
         rule.hits_capped_at_limit(smallest, route, method, headers)
     }
@@ -269,11 +244,8 @@ impl Limiter {
                 };
             }
             for row in &settled.changed_rows {
-                action = action.max(self.sync_action_for(
-                    row,
-                    settled.mode,
-                    (settled.window_usage, settled.limit),
-                ));
+                let usage = (settled.window_usage, settled.limit);
+                action = action.max(self.sync_action_for(row, settled.mode, usage));
             }
         });
         if wakes {

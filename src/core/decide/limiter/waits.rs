@@ -41,10 +41,8 @@ impl Limiter {
         now: UnixMillis,
     ) -> Option<UnixMillis> {
         let checks = table.window_checks(charges, LeaseScope::FREE);
-        let times = checks
-            .iter()
-            .filter_map(|check| fits_at(check, &self.counters, now));
-        times.max()
+        let fit_time = |check| fits_at(check, &self.counters, now);
+        checks.iter().filter_map(fit_time).max()
     }
 
     /// Returns the rule table for a waiting request that began under the table `first`. This is the current table, unless a
@@ -87,9 +85,8 @@ impl Limiter {
         let checks = table.window_checks(charges, LeaseScope::FREE);
         let index = self.window_index_of_row(&checks, row, now).or_else(|| {
             let rule = self.counters.view(row).map(|view| view.key.rule);
-            checks
-                .iter()
-                .position(|check| rule.is_none_or(|rule| rule == check.entry.id))
+            let is_of_rule = |check: &WindowCheck<'_>| rule.is_none_or(|rule| rule == check.entry.id);
+            checks.iter().position(is_of_rule)
         })?;
         Some(self.denial_at(&checks, index, now))
     }
@@ -101,13 +98,8 @@ impl Limiter {
     }
 
     fn denial_at(&self, checks: &[WindowCheck<'_>], index: usize, now: UnixMillis) -> Decision {
-        let mut decision = build_denial(
-            checks,
-            &self.counters,
-            ReserveFailure::WindowFull(index),
-            false,
-            now,
-        );
+        let failure = ReserveFailure::WindowFull(index);
+        let mut decision = build_denial(checks, &self.counters, failure, false, now);
         decision.short.clear();
         decision
     }

@@ -68,24 +68,17 @@ impl ClientSettings {
 impl RuleTable {
     /// Creates the first table of a limiter, in which all windows have the policies of `rules`.
     pub(crate) fn new(rules: Rules, mode: SyncMode) -> Self {
-        Self::build(
-            (rules, Arc::default()),
-            mode,
-            FailureModes::default(),
-            0,
-            |_, policy, _| policy.into(),
-        )
+        let (rules, on_failure) = ((rules, Arc::default()), FailureModes::default());
+        Self::build(rules, mode, on_failure, 0, |_, policy, _| policy.into())
     }
 
     /// Returns a new table that uses `mode`. If the old or the new mode is bounded, windows that start at or before `from` keep
     /// their policies: see [`PolicySchedule::with_policy_from`].
     pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
-        self.next_generation(
-            self.rule_definitions(),
-            mode,
-            self.on_failure,
-            |old, _, policy, period| old.with_policy_from(policy, from, period),
-        )
+        let rules = self.rule_definitions();
+        self.next_generation(rules, mode, self.on_failure, |old, _, policy, period| {
+            old.with_policy_from(policy, from, period)
+        })
     }
 
     /// Returns the next table, with other rules. In bounded mode, windows that begin no later than their time in `starts` keep
@@ -128,16 +121,11 @@ impl RuleTable {
         change: impl Fn(&PolicySchedule, RuleId, WindowPolicy, Period) -> PolicySchedule,
     ) -> Self {
         let old = self.schedules();
-        let mut next = Self::build(
-            rules,
-            mode,
-            on_failure,
-            self.generation + 1,
-            |id, policy, period| {
-                let old = old.get(&id);
-                old.map_or_else(|| policy.into(), |old| change(old, id, policy, period))
-            },
-        );
+        let generation = self.generation + 1;
+        let mut next = Self::build(rules, mode, on_failure, generation, |id, policy, period| {
+            let old = old.get(&id);
+            old.map_or_else(|| policy.into(), |old| change(old, id, policy, period))
+        });
         for (entry, old) in next.entries.iter_mut().zip(&self.entries) {
             if entry.client.is_none() {
                 entry.meter.clone_from(&old.meter);
@@ -216,19 +204,15 @@ impl RuleTable {
                 is_single_window: windows.len() == 1 && extra.is_none() && !client.has_operator_bans,
                 client: Some(Box::new(client)),
                 meter: (traits.reports_usage).then(|| {
-                    Arc::new(UsageMeter::new(
-                        rule,
-                        &windows,
-                        client_rules.report_periods_of(rule).into_iter(),
-                    ))
+                    let periods = client_rules.report_periods_of(rule).into_iter();
+                    Arc::new(UsageMeter::new(rule, &windows, periods))
                 }),
                 windows,
                 non_window_limits: extra,
             }
         };
-        let entries: Vec<CompiledRule> = rules
-            .rules_by_index()
-            .iter()
+        let slots = rules.rules_by_index().iter();
+        let entries: Vec<CompiledRule> = slots
             .map(|rule| rule.as_ref().map_or_else(CompiledRule::default, entry_of))
             .collect();
         let header_names = Arc::new(HeaderNames::new(&rules));
@@ -306,12 +290,10 @@ impl RuleTable {
         now: UnixMillis,
     ) -> Option<WindowState> {
         let bans = charges.iter().filter_map(|charge| {
-            let entry = self
-                .client_settings(charge.rule)
-                .filter(|entry| entry.has_operator_bans)?;
-            let (since, until) = counters
-                .client_store()
-                .ban(ClientId::new(entry.family_id, charge.key), now)?;
+            let settings = self.client_settings(charge.rule);
+            let entry = settings.filter(|entry| entry.has_operator_bans)?;
+            let client = ClientId::new(entry.family_id, charge.key);
+            let (since, until) = counters.client_store().ban(client, now)?;
             Some(ban_state(charge.rule, until.since(since), until, now))
         });
         bans.max_by_key(|state| state.window.end)
@@ -361,10 +343,8 @@ impl RuleTable {
                 add(CompanionKind::HeldHits, RowRole::HeldHitsOf(entry.id));
             }
             if entry.has_refunds {
-                add(
-                    CompanionKind::Refunds,
-                    RowRole::CompanionRowOf(entry.admission_row_id()),
-                );
+                let role = RowRole::CompanionRowOf(entry.admission_row_id());
+                add(CompanionKind::Refunds, role);
             }
         }
         schedules
@@ -374,19 +354,16 @@ impl RuleTable {
     pub(crate) fn invalidates_leases(&self, previous: &Self) -> bool {
         let (previous, latest) = (previous.schedules(), UnixMillis(u64::MAX));
         self.all_windows().any(|entry| {
-            let (before, now) = (
-                previous.get(&entry.id).map(|schedule| schedule.policy_at(latest)),
-                entry.schedule.policy_at(latest),
-            );
+            let before = previous.get(&entry.id).map(|schedule| schedule.policy_at(latest));
+            let now = entry.schedule.policy_at(latest);
             before.is_some_and(|before| now.limit < before.limit || now.mode != before.mode)
         })
     }
 
     /// Returns the periods that have a current or future window in bounded mode, without duplicates.
     pub(crate) fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
-        let bounded = self
-            .all_windows()
-            .filter(|entry| entry.schedule.has_bounded_mode_window(now, entry.period));
+        let windows = self.all_windows();
+        let bounded = windows.filter(|entry| entry.schedule.has_bounded_mode_window(now, entry.period));
         let mut periods: Vec<_> = bounded.map(|entry| entry.period).collect();
         periods.sort_unstable();
         periods.dedup();

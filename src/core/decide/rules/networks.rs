@@ -37,9 +37,8 @@ impl FromIterator<IpNet> for Networks {
                 _ => ranges.push((first, last)),
             }
         }
-        Self {
-            ranges: ranges.into(),
-        }
+        let ranges = ranges.into();
+        Self { ranges }
     }
 }
 

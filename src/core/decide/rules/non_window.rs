@@ -84,12 +84,11 @@ impl NonWindowLimits {
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
             let mut add_pool = |id, shape: PoolShape| {
-                let is_shared = weir_rules::has_non_client_key(rule);
                 extra.pools.push(PoolEntry {
                     id,
                     stable_id: if shape.is_bucket() { ids.id("rate") } else { id },
                     shape,
-                    has_shared_key: is_shared,
+                    has_shared_key: weir_rules::has_non_client_key(rule),
                     has_holds: rule.options.hits.is_known_later(),
                     mode,
                 });
@@ -178,11 +177,9 @@ impl NonWindowLimits {
 
     /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
     pub(crate) fn queue_head_pool_id(&self, key: KeyHash) -> PoolRef {
+        let rule = self.queue_head_pool_id;
         PoolRef {
-            key: PoolKey {
-                rule: self.queue_head_pool_id,
-                key,
-            },
+            key: PoolKey { rule, key },
             shape: PoolShape::slots(1),
             mode: SyncMode::Local,
             has_holds: false,
@@ -204,11 +201,8 @@ impl NonWindowLimits {
             mode: SyncMode::Local,
             family_id: None,
         };
-        pools.chain(
-            self.queue
-                .or(self.refund_wait_queue)
-                .map(|_| (self.queue_head_pool_id, head)),
-        )
+        let queue = self.queue.or(self.refund_wait_queue);
+        pools.chain(queue.map(|_| (self.queue_head_pool_id, head)))
     }
 
     pub(crate) fn queue_head_rule_id(&self) -> RuleId {

@@ -128,9 +128,8 @@ impl CompiledWindow {
     /// Returns the window that contains `now` and the salt of its group, if they are cached.
     #[inline]
     pub(crate) fn cached_window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
-        self.cached_window
-            .load()
-            .filter(|(window, _)| window.contains(now))
+        let cached = self.cached_window.load();
+        cached.filter(|(window, _)| window.contains(now))
     }
 }
 
@@ -163,12 +162,11 @@ impl CachedWindow {
     fn store(&self, window: Window, salt: u128) {
         let version = self.version.load(Relaxed);
         let is_unlocked = version.is_multiple_of(2);
-        if !is_unlocked
-            || self
-                .version
+        let try_lock = || {
+            self.version
                 .compare_exchange(version, version + 1, Acquire, Relaxed)
-                .is_err()
-        {
+        };
+        if !is_unlocked || try_lock().is_err() {
             return;
         }
         fence(Release);

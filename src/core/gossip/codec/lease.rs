@@ -223,14 +223,11 @@ impl WireMessage {
                 } else {
                     COUNT_MAX
                 };
+                let largest_amount = report.unused_lease.max(report.demand);
                 is_valid_pool_shape(report.shape)
                     && report.granted_total <= POOL_GRANTED_TOTAL_MAX
                     && report.used_capacity.cast_unsigned() <= used_max
-                    && report
-                        .unused_lease
-                        .max(report.demand)
-                        .max(report.next_waiter_cost)
-                        <= POOL_REPORT_AMOUNT_MAX
+                    && largest_amount.max(report.next_waiter_cost) <= POOL_REPORT_AMOUNT_MAX
             }
             LeaseMessage::PoolGrant(grant) => grant.granted_total <= POOL_GRANTED_TOTAL_MAX,
             LeaseMessage::PoolRecall(recall) => is_valid_pool_shape(recall.shape),

@@ -91,10 +91,8 @@ struct WireGrant {
 
 impl From<WireRowGroup> for WireRowGroupV3 {
     fn from(group: WireRowGroup) -> Self {
-        Self {
-            group,
-            grants: Vec::new(),
-        }
+        let grants = Vec::new();
+        Self { group, grants }
     }
 }
 
@@ -371,10 +369,8 @@ fn delta_from_wire<G: Into<WireRowGroupV3>>(
         let window = check_window(group.window_start, group.window_millis)?;
         let rule = RuleId(u64::from_le_bytes(group.rule));
         for row in group.rows {
-            let version = interval
-                .after
-                .checked_add(row.version_offset)
-                .filter(|version| interval.after < *version && *version <= interval.to);
+            let version = interval.after.checked_add(row.version_offset);
+            let version = version.filter(|version| interval.after < *version && *version <= interval.to);
             rows.push(DeltaRow {
                 version: version.ok_or(FrameError::Bounds("row outside its interval"))?,
                 subject: subject.clone(),
@@ -388,9 +384,7 @@ fn delta_from_wire<G: Into<WireRowGroupV3>>(
             });
         }
         for grant in grants {
-            let row = rows
-                .get_mut(first..)
-                .and_then(|rows| rows.get_mut(grant.row_index as usize));
+            let row = rows[first..].get_mut(grant.row_index as usize);
             grant_from_wire(row.ok_or(FrameError::Bounds("grant of no row"))?, &grant)?;
         }
     }
@@ -504,9 +498,8 @@ pub(super) fn check_window(start: u64, millis: u64) -> Result<Window, FrameError
     if !(1..=WINDOW_MILLIS_MAX).contains(&millis) {
         return Err(FrameError::Bounds("window length"));
     }
-    let end = start
-        .checked_add(millis)
-        .ok_or(FrameError::Bounds("window end"))?;
+    let end = start.checked_add(millis);
+    let end = end.ok_or(FrameError::Bounds("window end"))?;
     Ok(Window {
         start: UnixMillis(start),
         end: UnixMillis(end),

@@ -47,9 +47,8 @@ impl Chunk {
     }
 
     fn last_version(&self) -> Version {
-        self.entries
-            .last()
-            .map_or(self.base_version, |last| self.unpack(*last).version)
+        let last = self.entries.last();
+        last.map_or(self.base_version, |last| self.unpack(*last).version)
     }
 
     /// The index of the first entry that is not below `version`.
@@ -77,6 +76,14 @@ impl Chunk {
         }
         self.base_version = version;
         true
+    }
+
+    /// Moves the entries from `index` on into a chunk of their own.
+    fn split_off(&mut self, index: usize) -> Self {
+        Self {
+            base_version: self.base_version,
+            entries: self.entries.split_off(index),
+        }
     }
 }
 
@@ -111,10 +118,9 @@ impl LogEntries {
             && chunk.entries.len() < CHUNK_LEN
             && let Some(offset) = chunk.version_offset(entry.version)
         {
-            let rest = entry.row;
             chunk.entries.push(PackedEntry {
                 version_offset: offset,
-                row: rest,
+                row: entry.row,
             });
             return;
         }
@@ -131,9 +137,8 @@ impl LogEntries {
             }
             return;
         }
-        let chunk = self
-            .chunks
-            .partition_point(|chunk| chunk.last_version() <= entry.version);
+        let is_earlier = |chunk: &Chunk| chunk.last_version() <= entry.version;
+        let chunk = self.chunks.partition_point(is_earlier);
         let Some(within) = self.chunks.get_mut(chunk) else {
             return self.push(entry);
         };
@@ -144,37 +149,24 @@ impl LogEntries {
         let Some(offset) = within.version_offset(entry.version) else {
             unreachable!("not above the newest of its chunk, and the base is not above it");
         };
-        let rest = entry.row;
-        let at = within
-            .entries
-            .partition_point(|packed| packed.version_offset <= offset);
-        within.entries.insert(
-            at,
-            PackedEntry {
-                version_offset: offset,
-                row: rest,
-            },
-        );
+        let entries = &mut within.entries;
+        let at = entries.partition_point(|packed| packed.version_offset <= offset);
+        let packed = PackedEntry {
+            version_offset: offset,
+            row: entry.row,
+        };
+        entries.insert(at, packed);
         if within.entries.len() > CHUNK_LEN {
-            let upper = within.entries.split_off(CHUNK_LEN / 2);
-            let base = within.base_version;
-            self.chunks.insert(
-                chunk + 1,
-                Chunk {
-                    base_version: base,
-                    entries: upper,
-                },
-            );
+            let upper = within.split_off(CHUNK_LEN / 2);
+            self.chunks.insert(chunk + 1, upper);
         }
     }
 
     /// The entries above `after`, ascending.
     pub(super) fn entries_after(&self, after: Version) -> impl Iterator<Item = LogEntry> {
         let first = after.checked_add(1).map(|version| self.lower_bound(version));
-        first
-            .into_iter()
-            .flat_map(|first| self.iter_from(first))
-            .map(|(_, entry)| entry)
+        let entries = first.into_iter().flat_map(|first| self.iter_from(first));
+        entries.map(|(_, entry)| entry)
     }
 
     /// Removes and returns the entries above `after`.
@@ -184,14 +176,8 @@ impl LogEntries {
         };
         let mut upper = Self::default();
         if let Some(chunk) = self.chunks.get_mut(first.chunk) {
-            let entries = chunk.entries.split_off(first.index);
-            let base = chunk.base_version;
-            let whole = self.chunks.split_off(first.chunk + 1);
-            upper.chunks = vec![Chunk {
-                base_version: base,
-                entries,
-            }];
-            upper.chunks.extend(whole);
+            upper.chunks = vec![chunk.split_off(first.index)];
+            upper.chunks.extend(self.chunks.split_off(first.chunk + 1));
             self.chunks.retain(|chunk| !chunk.entries.is_empty());
         }
         upper.len = upper.chunks.iter().map(|chunk| chunk.entries.len()).sum();

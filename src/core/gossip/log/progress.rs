@@ -102,9 +102,8 @@ impl<T> LogProgress<T> {
             let Some(last) = self.received_segments.pop_if(beyond) else {
                 break;
             };
-            let removed = self
-                .pending_rows
-                .split_off(&last.interval.after.saturating_add(1));
+            let first_removed = last.interval.after.saturating_add(1);
+            let removed = self.pending_rows.split_off(&first_removed);
             evicted.extend(removed.into_values());
         }
         evicted
@@ -228,12 +227,10 @@ impl<T> LogProgress<T> {
             .retain(|segment| segment.interval.to > closed);
         // A hostile peer may send the maximum version.
         let next = closed.checked_add(1);
-        let later = next
-            .map(|next| self.pending_rows.split_off(&next))
-            .unwrap_or_default();
-        std::mem::replace(&mut self.pending_rows, later)
-            .into_iter()
-            .collect()
+        let later = next.map(|next| self.pending_rows.split_off(&next));
+        let later = later.unwrap_or_default();
+        let confirmed_rows = std::mem::replace(&mut self.pending_rows, later);
+        confirmed_rows.into_iter().collect()
     }
 }
 

@@ -79,7 +79,7 @@ struct RejectedRowsHole {
 }
 
 /// The local copy of one replica's version log.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ReplicaLog {
     owner: OriginIndex,
     /// The row at each version.
@@ -105,15 +105,7 @@ impl ReplicaLog {
     fn new(owner: OriginIndex) -> Self {
         Self {
             owner,
-            entries: VersionLog::default(),
-            progress: LogProgress::default(),
-            newest_local_version: 0,
-            last_tick_confirmed_version: 0,
-            first_live_row_version: None,
-            hole: None,
-            unlogged_rows: Vec::new(),
-            last_delta_at: Duration::ZERO,
-            gap_request_at: None,
+            ..Self::default()
         }
     }
 
@@ -148,11 +140,9 @@ impl ReplicaLog {
     /// a rejected row (a hole) and earlier rows may have moved to versions above the hole.
     pub(crate) fn confirmable_version(&self, is_owner_live: bool) -> Version {
         let relayed = self.relayable_version(is_owner_live);
-        let is_whole = self.hole.is_none()
-            || self
-                .entries
-                .version_completing_range(0, relayed, self.confirmed_version())
-                <= relayed;
+        let (entries, confirmed) = (&self.entries, self.confirmed_version());
+        let is_whole =
+            self.hole.is_none() || entries.version_completing_range(0, relayed, confirmed) <= relayed;
         if is_whole { relayed } else { 0 }
     }
 
@@ -298,21 +288,15 @@ impl ReplicaLog {
             self.progress
                 .record_interval(interval, delta.complete_at, pending, PendingRow::merge_duplicate);
         for (version, claimed) in claimed {
-            let PendingRow {
-                row,
-                count_owner: subject,
-                ..
-            } = claimed;
+            let (row, subject) = (claimed.row, claimed.count_owner);
             // The row may have been evicted or have expired while it waited.
             if let Some(peer) = rows.get_mut(row).and_then(|state| state.peer_mut(subject)) {
                 if subject == self.owner {
                     peer.raise_version(version);
                 }
                 self.entries.insert(LogEntry::new(version, row, subject));
-                self.first_live_row_version = Some(
-                    self.first_live_row_version
-                        .map_or(version, |first| first.min(version)),
-                );
+                let first = self.first_live_row_version.unwrap_or(version);
+                self.first_live_row_version = Some(first.min(version));
             }
         }
     }
@@ -367,10 +351,8 @@ impl ReplicaLog {
     /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_LOG_TIMEOUT`].
     pub(crate) fn is_orphaned(&self, now: Duration) -> bool {
         let holds_unclaimed = || {
-            self.entries
-                .entries_after(self.progress.confirmed_version())
-                .next()
-                .is_some()
+            let mut unclaimed = self.entries.entries_after(self.progress.confirmed_version());
+            unclaimed.next().is_some()
         };
         let waits = self.progress.has_pending_rows() || !self.unlogged_rows.is_empty() || holds_unclaimed();
         waits && self.last_delta_at + ORPHANED_LOG_TIMEOUT <= now
@@ -520,9 +502,8 @@ impl ReplicaLogs {
                 log.hole = None;
             } else if may_retract && hole.retry_at <= now.wall {
                 log.hole = None;
-                let waited = log
-                    .progress
-                    .lower_confirmed_version(hole.version.saturating_sub(1));
+                let before_hole = hole.version.saturating_sub(1);
+                let waited = log.progress.lower_confirmed_version(before_hole);
                 let orphans = waited.into_iter().filter(|pending| pending.has_raised_count);
                 dropped.extend(orphans.map(|pending| (*owner, pending)));
                 self.holes_retried_at = now.monotonic;

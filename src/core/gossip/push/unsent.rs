@@ -32,6 +32,7 @@ pub(crate) struct PushUrgencyInputs {
 }
 
 /// The rows that wait for a push: urgent rows, rows for the next tick, and adopted rows.
+#[derive(Default)]
 pub(crate) struct PushQueue {
     thresholds: GossipSendThresholds,
     /// Whether this node is shutting down, so that no row is held back.
@@ -50,13 +51,9 @@ impl PushQueue {
     pub(crate) fn new(config: &ReplicationConfig) -> Self {
         Self {
             thresholds: config.significance,
-            is_leaving: false,
-            urgent_rows: Vec::new(),
-            dirty_rows: Vec::new(),
-            deferred_rows: VecDeque::new(),
-            inherited_rows: Vec::new(),
             coalesce_interval: config.coalesce,
             pacer: Pacer::new(config.coalesce, config.bursts),
+            ..Self::default()
         }
     }
 
@@ -154,10 +151,8 @@ impl PushQueue {
 
     /// Removes and returns the urgent and the dirty rows, regardless of the pacer.
     pub(crate) fn take_urgent_and_dirty(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
-        (
-            std::mem::take(&mut self.urgent_rows),
-            std::mem::take(&mut self.dirty_rows),
-        )
+        let urgent_rows = std::mem::take(&mut self.urgent_rows);
+        (urgent_rows, std::mem::take(&mut self.dirty_rows))
     }
 
     /// Removes and returns the adopted rows.
@@ -182,10 +177,8 @@ impl PushQueue {
 
     /// Returns two counts: the rows queued for a push, and the adopted rows not yet appended to the local log.
     pub(crate) fn queued_and_inherited_counts(&self) -> (usize, usize) {
-        (
-            self.urgent_rows.len() + self.dirty_rows.len(),
-            self.inherited_rows.len(),
-        )
+        let queued_count = self.urgent_rows.len() + self.dirty_rows.len();
+        (queued_count, self.inherited_rows.len())
     }
 
     fn needs_push(&self) -> bool {

@@ -45,13 +45,8 @@ impl RowChange {
 
     #[inline]
     pub(crate) fn urgency(self, significance: GossipSendThresholds) -> PushUrgency {
-        let Self {
-            unsent_hits: unsent,
-            local_count: own,
-            used_hits: used,
-            limit,
-            replica_count: replicas,
-        } = self;
+        let (unsent, used, limit) = (self.unsent_hits, self.used_hits, self.limit);
+        let (own, replicas) = (self.local_count, self.replica_count);
         let remaining = limit.saturating_sub(used);
         // Some rules also count denied hits. Such hits are not urgent if peers already deny the key.
         let is_denied = used.saturating_sub(unsent) >= limit;

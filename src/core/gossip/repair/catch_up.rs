@@ -49,10 +49,8 @@ impl PeerLogVersions {
             return false;
         }
         for entry in &page.entries {
-            let claimed = self
-                .missing_versions
-                .entry(entry.log.clone())
-                .or_insert(entry.confirmed);
+            let slot = self.missing_versions.entry(entry.log.clone());
+            let claimed = slot.or_insert(entry.confirmed);
             *claimed = entry.confirmed.min(*claimed);
         }
         self.reordered_pages
@@ -118,10 +116,8 @@ impl CatchUp {
 
     /// Returns the peers that claim versions that this node still lacks.
     pub(crate) fn peers_ahead(&self) -> impl Iterator<Item = &ReplicaId> {
-        let lacking = self
-            .peers
-            .iter()
-            .filter(|(_, claims)| !claims.missing_versions.is_empty());
+        let peers = self.peers.iter();
+        let lacking = peers.filter(|(_, claims)| !claims.missing_versions.is_empty());
         lacking.map(|(peer, _)| peer)
     }
 
@@ -160,9 +156,8 @@ impl CatchUp {
             has_digest = true;
             lacks |= !claims.missing_versions.is_empty();
         }
-        let is_discovered = self
-            .first_peer_seen_at
-            .is_some_and(|at| at + PEER_DISCOVERY_TIME_MIN <= now);
+        let seen_at = self.first_peer_seen_at;
+        let is_discovered = seen_at.is_some_and(|at| at + PEER_DISCOVERY_TIME_MIN <= now);
         self.is_done = has_digest && !lacks && is_discovered;
     }
 
@@ -196,9 +191,8 @@ impl CatchUp {
     fn count_missing_versions(&self, origins: &Origins, logs: &ReplicaLogs) -> Version {
         let lacking = self.peers.values().flat_map(|claims| &claims.missing_versions);
         let remaining = lacking.map(|(log, claimed)| {
-            let received = origins
-                .index_of(log)
-                .map_or(0, |index| logs.get(index).count_received_versions(*claimed));
+            let index = origins.index_of(log);
+            let received = index.map_or(0, |index| logs.get(index).count_received_versions(*claimed));
             claimed.saturating_sub(received)
         });
         remaining.fold(0, Version::saturating_add)

@@ -25,7 +25,7 @@ const IDLE_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 const FORMER_REPLICAS_LISTED_MAX: usize = 16;
 
 /// Builds the pages of digests. Each page fits in one frame.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DigestWriter {
     /// The bytes available for the entries of a page.
     page_bytes: usize,
@@ -48,11 +48,7 @@ impl DigestWriter {
         Self {
             page_bytes: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
             pages_per_tick: config.digest_pages,
-            cursor: None,
-            inactive_logs_cursor: None,
-            inactive_page_sent_at: Duration::ZERO,
-            last_pages: Vec::new(),
-            unchanged_since: Duration::ZERO,
+            ..Self::default()
         }
     }
 
@@ -101,9 +97,8 @@ impl DigestWriter {
     }
 
     fn next_active_log_pages(&mut self, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
-        let remaining = origins
-            .active_replicas()
-            .filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
+        let active = origins.active_replicas();
+        let remaining = active.filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
         let entries = remaining.filter_map(|(index, origin)| {
             if index == LOCAL || origin.is_live() {
                 Some(logs.get(index).to_digest_entry(origin))
@@ -145,12 +140,10 @@ impl DigestWriter {
     /// changed for a while, the peer has since sent an identical digest, and the peer was sent a digest recently. A new count
     /// on either node changes that node's digest, so digests resume.
     pub(crate) fn can_skip_digest(&self, peer: &Origin, now: Duration) -> bool {
-        let agrees = peer
-            .digest_matched_at()
-            .is_some_and(|at| at > self.unchanged_since);
-        let was_sent = peer
-            .digest_sent_at()
-            .is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
+        let matched_at = peer.digest_matched_at();
+        let agrees = matched_at.is_some_and(|at| at > self.unchanged_since);
+        let sent_at = peer.digest_sent_at();
+        let was_sent = sent_at.is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
         self.is_idle(now) && agrees && was_sent
     }
 
@@ -305,10 +298,8 @@ fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
             continue;
         }
         if after < interval.after {
-            missing.push(Interval {
-                after,
-                to: interval.after,
-            });
+            let to = interval.after;
+            missing.push(Interval { after, to });
         }
         after = after.max(interval.to);
     }

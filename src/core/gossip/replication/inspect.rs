@@ -94,9 +94,8 @@ impl Replication {
     #[must_use]
     pub fn rows_of(&self, replica: &ReplicaId) -> usize {
         let index = self.origins.index_of(replica);
-        index
-            .and_then(|index| self.origins.get(index))
-            .map_or(0, Origin::row_count)
+        let origin = index.and_then(|index| self.origins.get(index));
+        origin.map_or(0, Origin::row_count)
     }
 
     /// Returns the counts of `row` by replica: the current local count, and the last one received for each peer.

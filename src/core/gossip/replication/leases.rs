@@ -63,9 +63,8 @@ impl Replication {
         {
             self.unlogged_peer_counts.record_unlogged_count(sender, row);
         }
-        let own = row
-            .and_then(|row| self.counters.view(row))
-            .map_or(0, |view| view.own);
+        let view = row.and_then(|row| self.counters.view(row));
+        let own = view.map_or(0, |view| view.own);
         Some(Confirmation {
             key,
             count: own.min(COUNT_MAX),

@@ -94,11 +94,8 @@ impl Replication {
             return self.drop_row(row);
         };
         if view.replicated && view.own > view.published {
-            match self
-                .counters
-                .hold_cost_refund_rows(&view.key)
-                .filter(|_| !view.bounded)
-            {
+            let settlement_rows = self.counters.hold_cost_refund_rows(&view.key);
+            match settlement_rows.filter(|_| !view.bounded) {
                 Some(keys) => self.publish_settlements(keys),
                 None => self.append_to_log(row, &view),
             }

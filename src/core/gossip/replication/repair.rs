@@ -130,9 +130,8 @@ impl Replication {
         let is_redundant = |peer| self.digests.can_skip_digest(peer, now.monotonic);
         peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_redundant));
         if let Some(peer) = peers.as_slice().choose(&mut self.rng).copied() {
-            let history = self
-                .digests
-                .next_inactive_logs_page(&self.origins, &self.logs, now.monotonic);
+            let digests = &mut self.digests;
+            let history = digests.next_inactive_logs_page(&self.origins, &self.logs, now.monotonic);
             self.send_digest_pages(peer, &history, now);
         }
         for peer in peers {

@@ -91,10 +91,8 @@ impl Replication {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
         let ended = self.rows.take_ended_rows(now.wall, SWEEP_ROWS_MAX);
-        for row in ended
-            .into_iter()
-            .chain(self.rows.next_rescan_rows(SWEEP_ROWS_MAX))
-        {
+        let rescanned = self.rows.next_rescan_rows(SWEEP_ROWS_MAX);
+        for row in ended.into_iter().chain(rescanned) {
             if let Some(view) = self.counters.view(row) {
                 self.queue_unsent_hits(row, &view, now);
             }
@@ -131,13 +129,12 @@ impl Replication {
         };
         let begun_by = now.wall.plus(self.config.max_clock_skew);
         let mut future = Vec::new();
-        let next = self
-            .counters
-            .for_live_in(from, SWEEP_ROWS_MAX as u32, |row, view| {
-                if view.key.window.start > begun_by {
-                    future.push(row);
-                }
-            });
+        let slots = SWEEP_ROWS_MAX as u32;
+        let next = self.counters.for_live_in(from, slots, |row, view| {
+            if view.key.window.start > begun_by {
+                future.push(row);
+            }
+        });
         for row in future {
             if self.counters.forget_early(row) {
                 self.drop_row(row);

@@ -182,10 +182,8 @@ impl ClockOffset {
     fn add_sample(&mut self, sent_at: UnixMillis, now: Now) {
         let bucket = now.monotonic.as_secs() / CLOCK_SAMPLE_PERIOD.as_secs();
         if bucket != self.sample_period_index {
-            self.previous_period_offset_ms = self
-                .current
-                .take()
-                .filter(|_| bucket == self.sample_period_index + 1);
+            let is_next_period = || bucket == self.sample_period_index + 1;
+            self.previous_period_offset_ms = self.current.take().filter(|_| is_next_period());
             self.sample_period_index = bucket;
         }
         let ahead = i128::from(sent_at.0) - i128::from(now.wall.0);
@@ -209,7 +207,7 @@ pub(crate) struct MemberDiff {
 }
 
 /// All known replicas, addressed by a small index. This node is at [`LOCAL`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
@@ -237,15 +235,11 @@ impl Origins {
         Self {
             by_id: BTreeMap::from([(me.clone(), LOCAL)]),
             slots: vec![Some(Origin::new(me))],
-            vacant_indices: Vec::new(),
             active_replicas: vec![LOCAL],
-            maintenance_cursor: 0,
-            ignored_replica_count: 0,
-            peer_addrs: Arc::from([]),
-            push_addrs: Arc::from([]),
             push_fanout: config.push_fanout,
             limit_sharing_replica_count: 1,
             replica_count_min: config.min_replicas,
+            ..Self::default()
         }
     }
 
@@ -339,9 +333,8 @@ impl Origins {
             *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, DEAD_REPLICA_REPAIR_PERIOD))
         });
         self.active_replicas = active;
-        let others = self
-            .active_replicas()
-            .filter(|(_, origin)| lived_within(origin, DEAD_REPLICA_SHARE_RETENTION));
+        let replicas = self.active_replicas();
+        let others = replicas.filter(|(_, origin)| lived_within(origin, DEAD_REPLICA_SHARE_RETENTION));
         self.limit_sharing_replica_count = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
@@ -423,9 +416,8 @@ impl Origins {
 
     /// This node, the live replicas and the recently dead, in the order of IDs.
     pub(crate) fn active_replicas(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
-        self.active_replicas
-            .iter()
-            .filter_map(|index| Some((*index, self.get(*index)?)))
+        let indices = self.active_replicas.iter();
+        indices.filter_map(|index| Some((*index, self.get(*index)?)))
     }
 
     /// Returns the number of replicas that are known but not [`Origins::active_replicas`].
@@ -455,17 +447,15 @@ impl Origins {
 
     /// Returns all replicas, ordered by ID.
     pub(crate) fn sorted(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
-        self.by_id
-            .values()
-            .filter_map(|index| Some((*index, self.get(*index)?)))
+        let indices = self.by_id.values();
+        indices.filter_map(|index| Some((*index, self.get(*index)?)))
     }
 
     /// Returns the replicas with an ID greater than `id`, in order, or all replicas for `None`.
     pub(crate) fn iter_after(&self, id: Option<&ReplicaId>) -> impl Iterator<Item = (OriginIndex, &Origin)> {
         let from = id.map_or(Bound::Unbounded, Bound::Excluded);
-        self.by_id
-            .range((from, Bound::Unbounded))
-            .filter_map(|(_, index)| Some((*index, self.get(*index)?)))
+        let later = self.by_id.range((from, Bound::Unbounded));
+        later.filter_map(|(_, index)| Some((*index, self.get(*index)?)))
     }
 
     /// Returns the live peers.

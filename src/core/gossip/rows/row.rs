@@ -95,10 +95,8 @@ impl RowState {
 
     /// Returns a reference to the row that this state belongs to, given its `slot`.
     pub(crate) fn row_ref(&self, slot: u32) -> RowRef {
-        RowRef {
-            slot,
-            epoch: self.slot_epoch,
-        }
+        let epoch = self.slot_epoch;
+        RowRef { slot, epoch }
     }
 
     /// Returns the end of the row's window, or of the next one for sliding windows.

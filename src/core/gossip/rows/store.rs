@@ -48,16 +48,14 @@ impl RowStore {
 
     /// Returns the state of `row`, unless another row has taken its slot.
     pub(crate) fn get(&self, row: RowRef) -> Option<&RowState> {
-        self.states
-            .get(self.state_index(row.slot)?)
-            .filter(|state| state.belongs_to(row))
+        let state = self.states.get(self.state_index(row.slot)?);
+        state.filter(|state| state.belongs_to(row))
     }
 
     /// Like [`RowStore::get`], but returns a mutable reference.
     pub(crate) fn get_mut(&mut self, row: RowRef) -> Option<&mut RowState> {
-        self.states
-            .get_mut(self.state_index(row.slot)?)
-            .filter(|state| state.belongs_to(row))
+        let state = self.states.get_mut(self.state_index(row.slot)?);
+        state.filter(|state| state.belongs_to(row))
     }
 
     /// Returns the row that this store has in `slot`, and its state.
@@ -225,10 +223,8 @@ impl RowStore {
     }
 
     fn rows_in(&self, slots: Range<usize>) -> impl Iterator<Item = RowRef> {
-        let indices = (0_u32..)
-            .zip(&self.arena_indices)
-            .take(slots.end)
-            .skip(slots.start);
+        let indices = (0_u32..).zip(&self.arena_indices);
+        let indices = indices.take(slots.end).skip(slots.start);
         indices.filter_map(|(slot, _)| self.by_slot(slot).map(|(row, _)| row))
     }
 }

@@ -75,10 +75,8 @@ impl<'a> DeltaBuilder<'a> {
     fn add_entries(&mut self, max: usize) {
         let (log, parts) = (self.log, self.state);
         let end = self.to_version;
-        for entry in log
-            .entries_after(self.after_version)
-            .take_while(|entry| entry.version() <= end)
-        {
+        let entries = log.entries_after(self.after_version);
+        for entry in entries.take_while(|entry| entry.version() <= end) {
             let Some((row, state)) = parts.rows.by_entry(entry) else {
                 continue;
             };
@@ -171,10 +169,8 @@ impl<'a> DeltaBuilder<'a> {
         }
         let mut rows = std::mem::take(&mut self.rows);
         rows.sort_by_key(|row| row.version);
-        let interval = Interval {
-            after: self.after_version,
-            to,
-        };
+        let after = self.after_version;
+        let interval = Interval { after, to };
         let delta = Delta {
             log: self.log_owner_id.clone(),
             interval,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Allows `burst` messages at once after an idle period, and then one per `interval`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pacer {
     interval: Duration,
     burst: u32,

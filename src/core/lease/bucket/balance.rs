@@ -85,10 +85,8 @@ impl PoolShape {
     }
 
     fn units_to_refill_time(self, units: i128) -> Duration {
-        let millis = units
-            .max(0)
-            .cast_unsigned()
-            .div_ceil(self.tokens_per_period.max(1).into());
+        let units = units.max(0).cast_unsigned();
+        let millis = units.div_ceil(self.tokens_per_period.max(1).into());
         Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
 }
@@ -114,9 +112,8 @@ impl Balance {
         self.deficit -= shape.units_refilled_in_millis(now.0.saturating_sub(self.refilled_at.0));
         if self.deficit < 0 {
             let paid = self.held_units.min(-self.deficit);
-            let overflow = shape
-                .tokens_to_units(queued)
-                .min(LATE_TIMER_GRACE_MS * i128::from(shape.tokens_per_period));
+            let grace_units = LATE_TIMER_GRACE_MS * i128::from(shape.tokens_per_period);
+            let overflow = shape.tokens_to_units(queued).min(grace_units);
             (self.held_units, self.deficit) = (self.held_units - paid, (self.deficit + paid).max(-overflow));
         }
         if now > self.refilled_at || self.refilled_at.since(now) > CLOCK_JITTER {
@@ -247,10 +244,8 @@ impl Balance {
 
     /// Returns the time until the bucket can serve requests with a total cost of `tokens`.
     pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
-        shape.units_to_refill_time(
-            self.deficit + self.held_units + shape.tokens_to_units(tokens)
-                - shape.tokens_to_units(shape.capacity),
-        )
+        let needed = self.deficit + self.held_units + shape.tokens_to_units(tokens);
+        shape.units_to_refill_time(needed - shape.tokens_to_units(shape.capacity))
     }
 }
 

@@ -192,11 +192,8 @@ impl Link {
     /// `is_behind` in reading its socket.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let Some(probes) = self
-            .unanswered_probes
-            .as_mut()
-            .filter(|probes| probes.retry_at <= now)
-        else {
+        let unanswered = self.unanswered_probes.as_mut();
+        let Some(probes) = unanswered.filter(|probes| probes.retry_at <= now) else {
             return false;
         };
         self.is_suspected |= !is_behind

@@ -59,9 +59,8 @@ pub(crate) struct PoolLeases {
 impl PoolLeases {
     /// Removes a departed `node` from all ledgers, so that its index can be reused.
     pub(crate) fn remove_node(&mut self, node: OriginIndex) {
-        self.ledgers
-            .values_mut()
-            .for_each(|ledger| ledger.remove_node(node));
+        let ledgers = self.ledgers.values_mut();
+        ledgers.for_each(|ledger| ledger.remove_node(node));
         self.standby_slots.remove_node(node);
     }
 
@@ -151,9 +150,10 @@ impl PoolLeases {
     /// Sends the nonurgent pool reports, and drops idle ledgers.
     pub(crate) fn handle_tick(&mut self, cx: &mut LeaseContext<'_>) {
         let now = cx.now.monotonic;
+        let has_implicit_leases = now >= self.implicit_leases_resume_at;
         cx.counters
             .pools()
-            .set_sharing(self.node_count, now >= self.implicit_leases_resume_at);
+            .set_sharing(self.node_count, has_implicit_leases);
         for key in cx.counters.pools().take_pools_to_report(true) {
             self.review(cx, key, PoolReviewTrigger::Tick);
         }
@@ -209,9 +209,8 @@ impl PoolLeases {
         if self.changed_ledgers.is_empty() {
             return;
         }
-        let suspects = cx
-            .peers
-            .recently_suspected_peers(SILENT_NODE_SLOT_TIMEOUT, cx.now.monotonic);
+        let now = cx.now.monotonic;
+        let suspects = cx.peers.recently_suspected_peers(SILENT_NODE_SLOT_TIMEOUT, now);
         while let Some(key) = self.changed_ledgers.pop_first() {
             self.allocate_ledger(cx, key, &suspects);
         }

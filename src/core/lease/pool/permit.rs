@@ -102,11 +102,10 @@ impl PoolRef {
         };
         entry.pool.refill_until(now);
         entry.pool.record_spend_time(now);
+        let extra_cost = || cost.cast_signed() - held.cast_signed();
         let ((), wakes) = self.apply(counters, entry, now, |entry, sharing| match self.has_holds {
             true => entry.pool.settle_hold(held, cost, sharing),
-            false => entry
-                .pool
-                .charge(cost.cast_signed() - held.cast_signed(), sharing),
+            false => entry.pool.charge(extra_cost(), sharing),
         });
         wakes
     }

@@ -66,10 +66,8 @@ impl HeldWindowLease {
 
     /// Returns whether requests are waiting for hits that have not been requested from the arbiter yet.
     pub(crate) fn needs_request(&self, usage: &LeaseUsage) -> bool {
-        usage.demand.uncovered_hits > 0
-            && self
-                .pending_request
-                .is_none_or(|(_, wanted)| wanted < usage.hits_with_all_demand())
+        let is_too_small = |(_, wanted): (u64, u64)| wanted < usage.hits_with_all_demand();
+        usage.demand.uncovered_hits > 0 && self.pending_request.is_none_or(is_too_small)
     }
 
     /// Stops waiting for a reply. A late reply still raises the lease.
@@ -90,10 +88,8 @@ impl HeldWindowLease {
             return false;
         }
         self.ceiling = self.ceiling.max(grant.lease_ceiling);
-        if matches!(
-            grant.status,
-            GrantStatus::Complete | GrantStatus::Exhausted { .. }
-        ) {
+        let status = grant.status;
+        if matches!(status, GrantStatus::Complete | GrantStatus::Exhausted { .. }) {
             self.pending_request
                 .take_if(|(serial, _)| *serial <= grant.acknowledged_report_serial);
         }

@@ -31,10 +31,9 @@ impl WindowLeases {
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
         let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
         if is_wanted && !cx.peers.has_ceded_arbitration(key.key) {
-            let ledger = self
-                .ledgers
-                .touch_or_insert(key, cx.now.monotonic, Ledger::default);
-            ledger.handle_report(from, report, cx.peers.reply_timeout(), cx.now.monotonic);
+            let now = cx.now.monotonic;
+            let ledger = self.ledgers.touch_or_insert(key, now, Ledger::default);
+            ledger.handle_report(from, report, cx.peers.reply_timeout(), now);
             self.changed_ledgers.insert(key);
         }
     }

@@ -41,11 +41,8 @@ pub(crate) enum LeaseReviewTrigger {
 
 /// Returns the row's lease ceiling, capped at the upper bound that a new arbiter would derive from the replicated count.
 fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
-    let most = size::upper_bound(
-        leased.view.own,
-        leased.effective_limit,
-        counters.lead().node_count(),
-    );
+    let nodes = counters.lead().node_count();
+    let most = size::upper_bound(leased.view.own, leased.effective_limit, nodes);
     leased.lease.ceiling.min(most)
 }
 
@@ -118,11 +115,8 @@ impl WindowLeases {
                     local_hits: count,
                     demand: LeaseDemand::default(),
                 };
-                let report = HeldWindowLease::open(count, &mut self.serials).next_report(
-                    &usage,
-                    false,
-                    &mut self.serials,
-                );
+                let mut held_lease = HeldWindowLease::open(count, &mut self.serials);
+                let report = held_lease.next_report(&usage, false, &mut self.serials);
                 cx.peers.send(from, key, LeaseMessage::LeaseReport(report));
             }
             return;
@@ -214,13 +208,8 @@ impl WindowLeases {
             holding.retransmissions = 0;
         }
         let account = &mut holding.held_lease;
-        if leased
-            .lease
-            .ceiling
-            .max(usage.local_hits + usage.demand.covered_hits)
-            < account.ceiling()
-            && cx.counters.lease(row).is_some()
-        {
+        let covered_count = usage.local_hits + usage.demand.covered_hits;
+        if leased.lease.ceiling.max(covered_count) < account.ceiling() && cx.counters.lease(row).is_some() {
             // A change of the rules has lowered the lease.
             *account = HeldWindowLease::open(leased.lease.ceiling.max(usage.local_hits), serials);
         }

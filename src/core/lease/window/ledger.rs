@@ -104,10 +104,8 @@ impl Ledger {
         if is_new_term {
             entry.lease_ceiling = entry.covered_count;
         }
-        entry.lease_ceiling = entry
-            .lease_ceiling
-            .max(report.lease_ceiling)
-            .max(entry.covered_count);
+        let ceiling = entry.lease_ceiling.max(report.lease_ceiling);
+        entry.lease_ceiling = ceiling.max(entry.covered_count);
         entry.demand_covered_until = now + timeout;
         if !report.is_request {
             self.waiting_nodes.retain(|(queued, _)| *queued != node);
@@ -216,9 +214,8 @@ impl Ledger {
                 GrantStatus::Partial
             } else {
                 // The remaining hits are leased to reachable nodes, whose requests are waiting for other limits.
-                GrantStatus::Exhausted {
-                    count_max: entry.lease_ceiling,
-                }
+                let count_max = entry.lease_ceiling;
+                GrantStatus::Exhausted { count_max }
             };
         }
         let own = self.node_hit_totals(node, cluster, now).spent;

@@ -82,9 +82,8 @@ pub(crate) fn needs_renewal(count: u64, ceiling: u64, total: u64, room: u64, nod
 fn expected_remaining_hits(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
     let remaining = room.saturating_sub(total);
     let by_traffic = u128::from(remaining) * u128::from(count) / u128::from(total.max(count).max(1));
-    u64::try_from(by_traffic)
-        .unwrap_or(remaining)
-        .max(remaining / nodes.max(1))
+    let even_share = remaining / nodes.max(1);
+    u64::try_from(by_traffic).unwrap_or(remaining).max(even_share)
 }
 
 /// Returns how long a peer with this round-trip time may stay silent before it is suspected.

@@ -90,9 +90,8 @@ impl LimitChange {
     /// Merges the agreement time (`from`) of another node's copy of this change, and returns whether it changed. The earliest
     /// time wins, so all nodes converge.
     fn merge_agreed_time(&mut self, other: &Self) -> bool {
-        let is_earlier = other
-            .from
-            .is_some_and(|other_from| self.from.is_none_or(|from| other_from < from));
+        let precedes_own = |other_from: UnixMillis| self.from.is_none_or(|from| other_from < from);
+        let is_earlier = other.from.is_some_and(precedes_own);
         if is_earlier {
             self.from = other.from;
         }
@@ -150,15 +149,13 @@ impl LimitChanges {
         let known = self.0.get(rule);
         let repeated = known.filter(|known| known.windows == windows && known.until == until);
         // The clock of the node that made the last change may be ahead.
-        let millis = known
-            .map_or(0, |known| known.version / CHANGE_COUNT_MODULUS + 1)
-            .max(now.0);
+        let millis_min = known.map_or(0, |known| known.version / CHANGE_COUNT_MODULUS + 1);
+        let millis = millis_min.max(now.0);
         let count = known.map_or(0, LimitChange::change_count) + u64::from(repeated.is_none());
+        let base_version = millis.saturating_mul(CHANGE_COUNT_MODULUS);
+        let version = base_version.saturating_add(count % CHANGE_COUNT_MODULUS);
         let change = LimitChange {
-            version: millis
-                .saturating_mul(CHANGE_COUNT_MODULUS)
-                .saturating_add(count % CHANGE_COUNT_MODULUS)
-                .min(ModeVersion::VERSION_MAX),
+            version: version.min(ModeVersion::VERSION_MAX),
             from: repeated.and_then(|known| known.from),
             at: repeated
                 .filter(|_| windows.is_some())
@@ -259,11 +256,8 @@ impl LimitChanges {
     /// Marks the changes that all `others` (the other live nodes) know as agreed at `now`, and returns whether any is newly
     /// agreed. They stay agreed when a node joins, because it receives them before it serves clients.
     pub fn agree<'a>(&mut self, others: impl Iterator<Item = Option<&'a Self>>, now: UnixMillis) -> bool {
-        let mut agreed: Vec<_> = self
-            .0
-            .iter_mut()
-            .filter(|(_, change)| change.from.is_none())
-            .collect();
+        let changes = self.0.iter_mut();
+        let mut agreed: Vec<_> = changes.filter(|(_, change)| change.from.is_none()).collect();
         for other in others {
             agreed.retain(|(rule, change)| other.is_some_and(|other| other.knows(rule, change)));
         }

@@ -44,10 +44,9 @@ impl RowCounts {
 impl CounterTable {
     /// Returns the counts of a row. If the row does not exist, returns the counts that a new row would start with.
     pub(crate) fn counts_of(&self, key: &RowKey) -> RowCounts {
-        self.find_group(key.rule, key.window)
-            .map_or_else(RowCounts::default, |group| {
-                self.peek(&group, group.fingerprint(key.key)).1
-            })
+        let group = self.find_group(key.rule, key.window);
+        let counts = group.map(|group| self.peek(&group, group.fingerprint(key.key)).1);
+        counts.unwrap_or_default()
     }
 
     /// Returns the sum of the peers' counts of a row, including the count that it has inherited or would inherit.
@@ -72,10 +71,8 @@ impl CounterTable {
 
     /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
     pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
-        matches!(
-            self.role_if_refunds_used(rule),
-            Some(RowRole::RefundableHits | RowRole::HeldHitsOf(_))
-        )
+        let role = self.role_if_refunds_used(rule);
+        matches!(role, Some(RowRole::RefundableHits | RowRole::HeldHitsOf(_)))
     }
 
     /// Returns whether requests obtain leases for the rows of `rule`.
@@ -134,11 +131,8 @@ impl CounterTable {
         let RowRole::HeldHitsOf(rule) = self.role_if_refunds_used(holds.rule)? else {
             return None;
         };
-        Some([
-            holds,
-            self.settled_cost_row(&holds, rule),
-            holds.companion(CompanionKind::Refunds),
-        ])
+        let costs = self.settled_cost_row(&holds, rule);
+        Some([holds, costs, holds.companion(CompanionKind::Refunds)])
     }
 
     /// Returns the highest count, including refunded hits, that the row of `key` may reach. `available` is the part of the
@@ -194,12 +188,10 @@ impl CounterTable {
         if self.per_request_limit(key) == limit {
             return;
         }
-        self.companion_rows_in_use
-            .per_request_limits_until
-            .fetch_max(key.window.end.0, Relaxed);
-        if let Some(row) =
-            self.find_or_insert_for_request(&key.companion(CompanionKind::CallerSuppliedLimit), now)
-        {
+        let in_use_until = &self.companion_rows_in_use.per_request_limits_until;
+        in_use_until.fetch_max(key.window.end.0, Relaxed);
+        let limit_key = key.companion(CompanionKind::CallerSuppliedLimit);
+        if let Some(row) = self.find_or_insert_for_request(&limit_key, now) {
             // The limit is stored in the peers' sum, because that field can decrease and is not replicated.
             self.set_peer_hits(row, limit.map_or(0, |limit| limit.saturating_add(1)));
         }
@@ -236,11 +228,8 @@ impl CounterTable {
     /// Returns whether `row` is neither a register nor bounded.
     pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
         self.rows.group_of(row).is_some_and(|group| {
-            !group.has_bounded_mode_rows()
-                && !group
-                    .rule
-                    .companion_row_kind()
-                    .is_some_and(CompanionKind::is_max_register)
+            let kind = group.rule.companion_row_kind();
+            !group.has_bounded_mode_rows() && !kind.is_some_and(CompanionKind::is_max_register)
         })
     }
 

@@ -106,9 +106,8 @@ impl Rows {
         loop {
             let victim = self.choose_victim(candidates, new_group)?;
             let row = self.row_ref(victim.slot, self.slots[victim.slot].state());
-            let unmarked = candidates
-                .iter_mut()
-                .find(|one| one.slot == victim.slot && !one.has_waiters);
+            let mut remaining = candidates.iter_mut();
+            let unmarked = remaining.find(|one| one.slot == victim.slot && !one.has_waiters);
             match unmarked.filter(|_| row.is_some_and(|row| self.watcher.is_watched(row))) {
                 Some(candidate) => candidate.has_waiters = true,
                 None => return Some(victim),
@@ -139,28 +138,23 @@ impl Rows {
                 row.retention_priority,
             )
         };
-        candidates
-            .iter()
-            .filter(allowed)
-            .min_by_key(rank)
-            .map(|row| Victim {
-                slot: row.slot,
-                is_in_protected_group: is_protected(row),
-            })
+        let weakest = candidates.iter().filter(allowed).min_by_key(rank);
+        weakest.map(|row| Victim {
+            slot: row.slot,
+            is_in_protected_group: is_protected(row),
+        })
     }
 
     fn bucket_slots(&self, buckets: BucketPair) -> impl Iterator<Item = u32> + '_ {
         let entries = self.index.entries(buckets).map(|(_, entry)| entry);
-        entries
-            .filter(|entry| !entry.is_vacant() && !entry.is_pending())
-            .map(IndexEntry::slot)
+        let confirmed = entries.filter(|entry| !entry.is_vacant() && !entry.is_pending());
+        confirmed.map(IndexEntry::slot)
     }
 
     fn sample_slots(&self) -> impl Iterator<Item = u32> + use<> {
         let used = self.slots.in_use();
-        let start = self
-            .eviction_sample_cursor
-            .fetch_add(EVICTION_SAMPLE_SLOTS, Relaxed);
+        let cursor = &self.eviction_sample_cursor;
+        let start = cursor.fetch_add(EVICTION_SAMPLE_SLOTS, Relaxed);
         (0..EVICTION_SAMPLE_SLOTS.min(used)).map(move |step| start.wrapping_add(step) % used)
     }
 
@@ -192,10 +186,8 @@ impl Rows {
             return None;
         }
         let counts = row.counts(state);
-        let group = self
-            .groups
-            .get_by_index(row.group_index())
-            .filter(|_| row.has_same_row(state))?;
+        let group = self.groups.get_by_index(row.group_index());
+        let group = group.filter(|_| row.has_same_row(state))?;
         Some(UnreservedRow { state, group, counts })
     }
 

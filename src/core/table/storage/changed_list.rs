@@ -37,11 +37,8 @@ impl ChangedSlotList {
     #[inline]
     pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
         let link = slots[index].changed_list_link();
-        if link.load(SeqCst) != NOT_IN_LIST
-            || link
-                .compare_exchange(NOT_IN_LIST, END_OF_LIST, SeqCst, Relaxed)
-                .is_err()
-        {
+        let try_claim = || link.compare_exchange(NOT_IN_LIST, END_OF_LIST, SeqCst, Relaxed);
+        if link.load(SeqCst) != NOT_IN_LIST || try_claim().is_err() {
             return;
         }
         let mut head = self.pushed_head.load(Relaxed);

@@ -85,10 +85,8 @@ impl EvictedCounts {
     fn bucket_and_tag(&self, fingerprint: u128) -> (&Bucket, u32) {
         let word = u64::from((fingerprint >> 64) as u32);
         let bucket = (word * self.buckets.len() as u64) >> 32;
-        (
-            &self.buckets[bucket as usize],
-            (fingerprint >> 48) as u32 & TAG_MASK,
-        )
+        let tag = (fingerprint >> 48) as u32 & TAG_MASK;
+        (&self.buckets[bucket as usize], tag)
     }
 }
 

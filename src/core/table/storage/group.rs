@@ -134,11 +134,8 @@ impl RowGroup {
 
     /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
-        self.row_count
-            .fetch_update(AcqRel, Acquire, |rows| {
-                (rows < CLOSED_GROUP_SENTINEL - 1).then(|| rows + 1)
-            })
-            .is_ok()
+        let one_more = |rows: u32| (rows < CLOSED_GROUP_SENTINEL - 1).then(|| rows + 1);
+        self.row_count.fetch_update(AcqRel, Acquire, one_more).is_ok()
     }
 
     /// Decrements the row count for one reserved or live row.
@@ -155,9 +152,8 @@ impl RowGroup {
 
     /// Returns the number of rows in the group.
     pub(crate) fn len(&self) -> u32 {
-        Some(self.row_count.load(Acquire))
-            .filter(|rows| *rows != CLOSED_GROUP_SENTINEL)
-            .unwrap_or(0)
+        let rows = self.row_count.load(Acquire);
+        if rows == CLOSED_GROUP_SENTINEL { 0 } else { rows }
     }
 
     /// Returns the priority of a row with these `counts`. The row with the lowest is evicted first.

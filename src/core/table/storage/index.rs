@@ -118,13 +118,11 @@ impl RowIndex {
         pair.bucket_indices.into_iter().flat_map(move |bucket| {
             let entries = self.buckets[bucket].entries.iter().enumerate();
             entries.map(move |(way, entry)| {
-                (
-                    EntryPosition {
-                        bucket_index: bucket,
-                        entry_index: way,
-                    },
-                    IndexEntry(entry.load(SeqCst)),
-                )
+                let position = EntryPosition {
+                    bucket_index: bucket,
+                    entry_index: way,
+                };
+                (position, IndexEntry(entry.load(SeqCst)))
             })
         })
     }
@@ -135,11 +133,8 @@ impl RowIndex {
         loop {
             let position = self.find_vacant(pair)?;
             // SeqCst: of two threads that insert the same fingerprint, one sees the other; see `rows/mod.rs`.
-            if self
-                .entry_at(position)
-                .compare_exchange(0, entry, SeqCst, SeqCst)
-                .is_ok()
-            {
+            let vacancy = self.entry_at(position);
+            if vacancy.compare_exchange(0, entry, SeqCst, SeqCst).is_ok() {
                 return Some(position);
             }
         }
@@ -173,13 +168,11 @@ impl RowIndex {
             let vacant = entries.enumerate().filter(|(_, e)| e.load(SeqCst) == 0);
             let mut ways = vacant.map(|(way, _)| way);
             let first = ways.next();
-            (
-                first.map(|way| EntryPosition {
-                    bucket_index: bucket,
-                    entry_index: way,
-                }),
-                first.map_or(0, |_| 1 + ways.count()),
-            )
+            let position = first.map(|way| EntryPosition {
+                bucket_index: bucket,
+                entry_index: way,
+            });
+            (position, first.map_or(0, |_| 1 + ways.count()))
         });
         if vacant[0].1 <= FIRST_BUCKET_VACANCIES_MIN && vacant[1].1 > vacant[0].1 {
             vacant.swap(0, 1);

@@ -56,22 +56,17 @@ impl LedgerEntry {
                 == (self.report.used_capacity, self.report.charged_tokens);
             let is_charged =
                 repeats && report.idle_millis >= REPORTED_IDLE_MILLIS_MAX && self.report.term > 0;
-            self.charged_tokens = if is_charged {
-                self.charged_tokens
-            } else {
-                report.charged_tokens
-            };
+            if !is_charged {
+                self.charged_tokens = report.charged_tokens;
+            }
             (self.granted_total, self.demand_before_recall, self.refunded) =
                 (0, 0, report.token_holds.refunded);
         }
         self.report = *report;
         self.granted_total = self.granted_total.max(report.granted_total);
         self.demand_before_recall = self.demand_before_recall.min(self.unmet_demand());
-        (
-            self.needs_reply,
-            self.is_lease_closed,
-            self.may_hold_implicit_lease,
-        ) = (report.term > 0, false, false);
+        self.needs_reply = report.term > 0;
+        (self.is_lease_closed, self.may_hold_implicit_lease) = (false, false);
     }
 
     /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.
@@ -85,10 +80,8 @@ impl LedgerEntry {
         let spent = uncharged.max(0).cast_unsigned();
         let holds = refunds.pending.saturating_add(self.demand_covered_by_grants());
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
-        balance.hold_tokens(
-            shape,
-            holds.saturating_add(ended).saturating_sub(self.held_tokens),
-        );
+        let new_holds = holds.saturating_add(ended).saturating_sub(self.held_tokens);
+        balance.hold_tokens(shape, new_holds);
         balance.commit_held_tokens(shape, spent);
         // A new arbiter can charge costs some time after the report. Reply now, or the node would report the same costs to the
         // next ledger.
@@ -121,9 +114,8 @@ impl LedgerEntry {
     }
 
     pub(crate) fn unused_lease(&self) -> u64 {
-        self.report
-            .unused_lease
-            .saturating_add(self.grants_in_transit() - self.demand_covered_by_grants())
+        let spare_grants = self.grants_in_transit() - self.demand_covered_by_grants();
+        self.report.unused_lease.saturating_add(spare_grants)
     }
 
     pub(crate) fn slots(&self, shape: PoolShape) -> u64 {

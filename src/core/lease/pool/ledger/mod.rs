@@ -112,11 +112,8 @@ impl PoolLedger {
         {
             // The previous arbiter has already spent the refill since the node's last request on the costs of other nodes.
             entry.last_spent_at = now.wall;
-            let uncharged = report
-                .spent()
-                .wrapping_sub(report.charged_tokens)
-                .max(0)
-                .cast_unsigned();
+            let uncharged = report.spent().wrapping_sub(report.charged_tokens);
+            let uncharged = uncharged.max(0).cast_unsigned();
             self.balance
                 .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
         }
@@ -374,9 +371,8 @@ impl PoolLedger {
             let wait = self.balance.wait_time(self.shape, tokens);
             now + wait.max(Duration::from_millis(1))
         });
-        let audit = self
-            .next_holder_poll()
-            .filter(|_| self.recall_round.is_none() && !wants_round);
+        let holder_poll = self.next_holder_poll();
+        let audit = holder_poll.filter(|_| self.recall_round.is_none() && !wants_round);
         let timers = [self.round_timeout(wants_round), refill, audit];
         timers.into_iter().flatten().min()
     }

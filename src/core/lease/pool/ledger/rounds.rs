@@ -75,9 +75,8 @@ impl PoolLedger {
             let has_holds = self.entry(*node).is_some_and(|entry| entry.held_tokens > 0);
             has_holds || self.lease_of(*node, cluster) > 0 || self.has_unknown_usage(*node)
         };
-        let id = u64::try_from(now.as_micros())
-            .unwrap_or(u64::MAX)
-            .max(self.highest_reported_round_id() + 1);
+        let now_micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
+        let id = now_micros.max(self.highest_reported_round_id() + 1);
         self.recall_round = Some(RecallRound {
             id,
             pending_nodes: cluster.responsive().filter(holds).collect(),

@@ -71,11 +71,8 @@ impl Pool {
 
     /// Returns whether no decision depends on a report: the pool is idle, or all waiters are queued and known to the arbiter.
     pub(crate) fn can_delay_reports(&self) -> bool {
-        let is_idle = !self.is_in_use()
-            && self
-                .held_lease
-                .as_ref()
-                .is_some_and(HeldPoolLease::may_keep_unused);
+        let lease = self.held_lease.as_ref();
+        let is_idle = !self.is_in_use() && lease.is_some_and(HeldPoolLease::may_keep_unused);
         is_idle || self.is_acknowledged() && self.waiters.rule_queue_len() == self.waiters.len()
     }
 
@@ -135,6 +132,7 @@ impl Pool {
         let (term, round) = (account.term, account.recall_round);
         let (unused, granted) = (account.unused_lease, account.granted_total);
         self.report_urgency = ReportUrgency::Never;
+        let idle_millis = now.0.saturating_sub(self.last_spent_at.0);
         PoolReport {
             shape: self.shape,
             serial,
@@ -147,10 +145,7 @@ impl Pool {
             demand: self.waiters.total_cost(),
             next_waiter_cost: self.waiters.next_cost(),
             nanos_to_full: self.balance.deficit_and_hold_nanos(self.shape, 0)[0],
-            idle_millis: now
-                .0
-                .saturating_sub(self.last_spent_at.0)
-                .min(REPORTED_IDLE_MILLIS_MAX),
+            idle_millis: idle_millis.min(REPORTED_IDLE_MILLIS_MAX),
             has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
             has_queued_requests: self.waiters.rule_queue_len() > 0,
             needs_decision: self.waiters.rule_queue_len() < self.waiters.len(),
@@ -204,9 +199,8 @@ impl Pool {
         self.serve_fitting_waiters(sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.report_urgency = unreported;
-        let mut has_denied = self
-            .waiters
-            .deny_unaffordable_before(grant.deny_before_serial, grant.available_capacity);
+        let (serial, available) = (grant.deny_before_serial, grant.available_capacity);
+        let mut has_denied = self.waiters.deny_unaffordable_before(serial, available);
         if is_bucket && is_newest {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.total_cost() * u64::from(self.waiters.has_mixed_costs());
@@ -318,10 +312,8 @@ impl Pool {
 
     /// Gives the unused slots or tokens above `max` back to the arbiter.
     pub(super) fn cap_unused_lease(&mut self, max: u64) {
-        if let Some(account) = self
-            .held_lease
-            .as_mut()
-            .filter(|account| account.unused_lease > max)
+        if let Some(account) = &mut self.held_lease
+            && account.unused_lease > max
         {
             account.unused_lease = max;
             self.schedule_report(ReportUrgency::Now);

@@ -202,10 +202,8 @@ impl Pool {
             } else {
                 self.balance
             };
-            balance.wait_time(
-                self.shape,
-                cost + if may_pass { 0 } else { self.waiters.total_cost() },
-            )
+            let cost_ahead = if may_pass { 0 } else { self.waiters.total_cost() };
+            balance.wait_time(self.shape, cost + cost_ahead)
         };
         let cannot_fit = cost > self.shape.capacity
             || self.shape.is_bucket() && self.is_level_fresh(sharing, now) && wait() > wait_max;
