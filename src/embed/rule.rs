@@ -141,9 +141,8 @@ fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
         ));
     }
     let counts_usage = rule.options.hits.statuses.contains(&StatusRange::ALL);
-    let has_selectors = config
-        .rule(&rule.name)
-        .is_some_and(|it| it.selectors().next().is_some());
+    let configured = config.rule(&rule.name);
+    let has_selectors = configured.is_some_and(|it| it.selectors().next().is_some());
     let settings = [
         ("`limits.deny`", !config.limits.deny.is_empty()),
         ("`limits.exempt`", !config.limits.exempt.is_empty()),

@@ -59,8 +59,7 @@ impl HeaderSink for HeaderMapSink<'_> {
 /// configured limit is leaked once per process.
 fn interned_limit_value(limit: u64) -> HeaderValue {
     static INTERNED_LIMIT_TEXTS: Mutex<BTreeMap<u64, &str>> = Mutex::new(BTreeMap::new());
-    let mut texts = INTERNED_LIMIT_TEXTS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let texts = INTERNED_LIMIT_TEXTS.lock();
+    let mut texts = texts.unwrap_or_else(PoisonError::into_inner);
     HeaderValue::from_static(texts.entry(limit).or_insert_with(|| limit.to_string().leak()))
 }
