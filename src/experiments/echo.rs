@@ -85,9 +85,8 @@ impl EchoState {
     }
 
     fn in_flight_by_client(&self) -> MutexGuard<'_, HashMap<Option<HeaderValue>, u64>> {
-        self.in_flight_by_client
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        let in_flight = self.in_flight_by_client.lock();
+        in_flight.unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -138,11 +138,8 @@ pub(super) fn bucket_refill_time(limit: WindowLimit) -> Option<Duration> {
 /// Returns the peak number of requests at the slow upstream under a concurrency limit, assuming that nodes do not share counts.
 pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
     let seconds = args.upstream_response_time().unwrap_or_default().as_secs_f64();
-    let seconds = if args.pattern == Pattern::Burst {
-        seconds.ceil()
-    } else {
-        seconds
-    };
+    let is_burst = args.pattern == Pattern::Burst;
+    let seconds = if is_burst { seconds.ceil() } else { seconds };
     let counters = u64::from(args.clients) * u64::from(args.nodes);
     let slots = args.limit.limit.hits().saturating_mul(counters);
     slots.min((f64::from(args.rate) * seconds).ceil() as u64)

@@ -101,11 +101,8 @@ impl Scenario {
     /// Returns the time until the next window if too little of the current one remains, and otherwise zero.
     pub(super) fn start_delay(self, now: UnixMillis) -> Duration {
         let left = self.limit.period.window_at(now).end.since(now);
-        if left < self.time_budget() {
-            left
-        } else {
-            Duration::ZERO
-        }
+        let must_wait = left < self.time_budget();
+        if must_wait { left } else { Duration::ZERO }
     }
 }
 
