@@ -118,10 +118,8 @@ impl Options {
     /// Returns the configuration sections that rule validation depends on.
     pub(crate) fn config_for_rule_validation(&self) -> Item {
         let sync = section_of(&Origin::Nowhere, &[("mode", &self.mode)]);
-        let bounded = section_of(
-            &Origin::Nowhere,
-            &[("allow_long_windows", &self.allows_long_windows)],
-        );
+        let mut bounded = Item::section(&Origin::Nowhere);
+        bounded.set("allow_long_windows", self.allows_long_windows);
         let mut modes = Item::section(&Origin::Nowhere);
         modes.put("sync", sync);
         modes.put("bounded", bounded);

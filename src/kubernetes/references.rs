@@ -105,11 +105,8 @@ fn gateway_references(
                 add_certificates((Kind::ListenerSet, &set.name.namespace), &set.spec.listeners);
             }
         }
-        add(
-            own,
-            Kind::Secret,
-            gateway.spec.tls.backend.client_certificate_ref.as_slice(),
-        );
+        let client_certificate = gateway.spec.tls.backend.client_certificate_ref.as_slice();
+        add(own, Kind::Secret, client_certificate);
         let frontend = &gateway.spec.tls.frontend;
         let per_port = frontend.per_port.iter().map(|one| &one.tls);
         let all = per_port.chain([&frontend.default]);

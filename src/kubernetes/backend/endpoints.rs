@@ -79,13 +79,10 @@ fn pod_addresses(service: &Service, port: &ServicePort, slices: &[EndpointSlice]
     let collect = |(allows_terminating, is_first): (bool, bool)| {
         let is_wanted =
             |endpoint: &Endpoint| is_ready(endpoint) || allows_terminating && is_serving(endpoint);
-        let slices = slices
-            .iter()
-            .filter(|slice| (slice.address_type == first) == is_first);
-        let addresses: BTreeSet<SocketAddr> = slices
-            .flat_map(|slice| slice_addresses(slice, port, &is_wanted))
-            .collect();
-        addresses.into_iter().collect::<Vec<_>>()
+        let is_in_family = |slice: &&EndpointSlice| (slice.address_type == first) == is_first;
+        let slices = slices.iter().filter(is_in_family);
+        let addresses = slices.flat_map(|slice| slice_addresses(slice, port, &is_wanted));
+        Vec::from_iter(addresses.collect::<BTreeSet<_>>())
     };
     let tries = [(false, true), (false, false), (true, true), (true, false)];
     let mut found = tries.into_iter().map(collect);
@@ -114,7 +111,6 @@ fn slice_addresses(
     // All addresses of an endpoint belong to one pod.
     let hosts = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
     let hosts: Vec<IpAddr> = hosts.collect();
-    numbers
-        .flat_map(|number| hosts.iter().map(move |host| SocketAddr::new(*host, number)))
-        .collect()
+    let addresses_on = |number| hosts.iter().map(move |host| SocketAddr::new(*host, number));
+    numbers.flat_map(addresses_on).collect()
 }

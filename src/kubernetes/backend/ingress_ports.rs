@@ -12,14 +12,10 @@ pub(crate) fn ingress_service_ports(objects: &Objects, notes: &mut Vec<String>) 
     for ingress in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
         let namespace = &ingress.name.namespace;
         let paths = ingress.spec.rules.iter().flat_map(|rule| &rule.http.paths);
-        let all = paths
-            .map(|path| &path.backend)
-            .chain(&ingress.spec.default_backend);
+        let path_backends = paths.map(|path| &path.backend);
+        let all = path_backends.chain(&ingress.spec.default_backend);
         for service in all.filter_map(|backend| backend.service.as_ref()) {
-            let ports = [
-                service_port(service, namespace, objects),
-                nginx_port(service, namespace, objects),
-            ];
+            let ports = [service_port, nginx_port].map(|resolve| resolve(service, namespace, objects));
             let name = Name::new(namespace, &service.name);
             backends.extend(ports.into_iter().flatten().map(|port| (name.clone(), port)));
         }
@@ -55,10 +51,8 @@ pub(crate) fn nginx_port(service: &IngressService, namespace: &str, objects: &Ob
         }
     };
     let found = spec.ports.iter().filter(|port| port.is_tcp()).find(is_named);
-    let found = found.map(|port| {
-        port.target_port_number()
-            .filter(|_| spec.r#type == "ExternalName")
-            .unwrap_or(port.port)
-    });
+    let external_port = found.filter(|_| spec.r#type == "ExternalName");
+    let external_port = external_port.and_then(ServicePort::target_port_number);
+    let found = external_port.or(found.map(|port| port.port));
     found.or(service.port.number)
 }

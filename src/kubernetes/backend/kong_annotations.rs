@@ -49,9 +49,7 @@ impl ServiceSettings {
         for (key, value) in &kong {
             settings.apply_annotation(key, value);
         }
-        let protocol = kong
-            .get("protocol")
-            .map_or("http".to_owned(), |text| text.to_ascii_lowercase());
+        let protocol = kong.get("protocol").unwrap_or(&"http").to_ascii_lowercase();
         settings.is_http2 = protocol.starts_with("grpc");
         match &*protocol {
             "http" | "ws" | "grpc" => {}
@@ -67,6 +65,7 @@ impl ServiceSettings {
     }
 
     fn apply_annotation(&mut self, key: &str, value: &str) {
+        let exceeds_default = |millis| Duration::from_millis(millis) > DEFAULT_TIMEOUT;
         match key {
             "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path_prefix),
             "host-header" => self.host_header = Some(value.to_owned()),
@@ -76,12 +75,7 @@ impl ServiceSettings {
             "read-timeout" => self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX),
             // Weir has one timeout for reads and writes. Without `read-timeout`, which is processed first, raise that timeout
             // to `write-timeout` if the default is shorter.
-            "write-timeout"
-                if self.read_timeout_ms.is_none()
-                    && value
-                        .parse()
-                        .is_ok_and(|millis| Duration::from_millis(millis) > DEFAULT_TIMEOUT) =>
-            {
+            "write-timeout" if self.read_timeout_ms.is_none() && value.parse().is_ok_and(exceeds_default) => {
                 self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX);
             }
             "retries" => self.retries = self.parse_number(key, value, 0, RETRIES_MAX),
@@ -126,10 +120,8 @@ impl ServiceSettings {
             }
         }
         if let Some(retries) = self.retries {
-            upstream.put(
-                "retries",
-                section_of(upstream.origin(), &[("tries", &(retries + 1))]),
-            );
+            let section = section_of(upstream.origin(), &[("tries", &(retries + 1))]);
+            upstream.put("retries", section);
         }
     }
 }
@@ -157,11 +149,7 @@ fn tls(
     annotations: &BTreeMap<String, String>,
     keychain: CertificateLoader<'_>,
 ) -> Result<BackendTls, Problem> {
-    let get = |key: &str| {
-        annotations
-            .get(&format!("{ANNOTATION_PREFIX}{key}"))
-            .map(|value| value.trim())
-    };
+    let get = |key: &str| Some(annotations.get(&format!("{ANNOTATION_PREFIX}{key}"))?.trim());
     let mut tls = BackendTls::insecure(service);
     tls.is_insecure = get("tls-verify").is_none_or(|value| value.eq_ignore_ascii_case("false"));
     if let Some(host) = get("host-header").and_then(|host| host.split(':').next()) {

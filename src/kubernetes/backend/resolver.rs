@@ -50,9 +50,8 @@ impl BackendResolver<'_> {
         let service = service.or_else(|| is_assumed.then(Service::default));
         let service = service.ok_or_else(|| missing(format!("Service `{name}` not found")))?;
         let is_external = service.spec.r#type == "ExternalName";
-        let external_name = is_external
-            .then(|| self.external_name(&name, &service))
-            .transpose()?;
+        let external_name = is_external.then(|| self.external_name(&name, &service));
+        let external_name = external_name.transpose()?;
         let port = reference.port.unwrap_or_default();
         // An ExternalName Service need not list its ports.
         let unlisted = ((is_external || is_assumed) && port > 0).then(|| ServicePort {
@@ -66,13 +65,11 @@ impl BackendResolver<'_> {
         let kong = ServiceSettings::read(&name, &service.metadata.annotations, self.keychain)?;
         let annotated = kong.as_ref().and_then(|settings| settings.tls.as_ref());
         // A BackendTLSPolicy decides how the backend is verified, but cannot specify a client certificate.
-        let tls = self
-            .tls_policies
-            .tls(&name, &service_port.name)?
-            .map(|tls| BackendTls {
-                client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
-                ..tls
-            });
+        let policy_tls = self.tls_policies.tls(&name, &service_port.name)?;
+        let tls = policy_tls.map(|tls| BackendTls {
+            client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
+            ..tls
+        });
         let is_plain =
             self.ignores_protocol_hints && !self.expects_tls && tls.is_none() && annotated.is_some();
         let tls = tls.or_else(|| annotated.cloned()).filter(|_| !is_plain);

@@ -87,9 +87,8 @@ impl TlsPolicy<'_> {
 
 impl<'o> TlsPolicies<'o> {
     pub(crate) fn read(keychain: CertificateLoader<'o>, notes: &mut Vec<String>) -> Self {
-        let mut objects = keychain
-            .objects
-            .parse_all::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes);
+        let mut objects: Vec<ParsedObject<'o, BackendTlsPolicySpec>> =
+            keychain.objects.parse_all(Kind::BackendTlsPolicy, notes);
         objects.sort_by_cached_key(|one| (one.metadata.creation_timestamp.clone(), one.name));
         let mut by_target = BTreeMap::new();
         let mut policies = Vec::new();
@@ -97,14 +96,10 @@ impl<'o> TlsPolicies<'o> {
             let mut conflict = None;
             for target in object.spec.target_refs.iter().filter(|target| is_service(target)) {
                 let service = Name::new(&*object.name.namespace, &*target.name);
-                let holder = by_target
-                    .entry((service, target.section_name.clone()))
-                    .or_insert(policies.len());
-                if *holder != policies.len() {
-                    let message = format!(
-                        "an older BackendTLSPolicy already targets Service `{}`",
-                        target.name
-                    );
+                let key = (service, target.section_name.clone());
+                if *by_target.entry(key).or_insert(policies.len()) != policies.len() {
+                    let name = &target.name;
+                    let message = format!("an older BackendTLSPolicy already targets Service `{name}`");
                     conflict = Some(Problem::new("Conflicted", message));
                 }
             }
@@ -129,12 +124,9 @@ impl<'o> TlsPolicies<'o> {
         let Some(policy) = lookup(Some(port)).or_else(|| lookup(None)) else {
             return Ok(None);
         };
-        let policy = &self.policies[*policy];
-        policy.tls.clone().map(Some).map_err(|problem| {
-            let message = format!(
-                "BackendTLSPolicy `{}` is invalid: {}",
-                policy.object.name, problem.message
-            );
+        let TlsPolicy { object, tls, .. } = &self.policies[*policy];
+        tls.clone().map(Some).map_err(|Problem { message, .. }| {
+            let message = format!("BackendTLSPolicy `{}` is invalid: {message}", object.name);
             Problem::new("InvalidBackendTLSPolicy", message)
         })
     }
@@ -155,18 +147,16 @@ fn backend_tls(
         return invalid(format!("invalid hostname `{}`", validation.hostname));
     };
     if !validation.subject_alt_names.is_empty() {
-        return invalid(
-            "`subjectAltNames` is not supported; certificates are verified against `hostname`".to_owned(),
-        );
+        let message = "`subjectAltNames` is not supported; certificates are verified against `hostname`";
+        return invalid(message.to_owned());
     }
     match validation.well_known.as_deref() {
         Some("System") if validation.ca_certificate_refs.is_empty() => {
             return Ok(BackendTls::verified(server_name, None));
         }
         Some(other) if !matches!(other, "" | "System") => {
-            return invalid(format!(
-                "`wellKnownCACertificates: {other}` is not supported; use System"
-            ));
+            let message = format!("`wellKnownCACertificates: {other}` is not supported; use System");
+            return invalid(message);
         }
         _ => {}
     }

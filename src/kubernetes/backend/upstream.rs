@@ -38,17 +38,13 @@ pub(crate) struct UpstreamOptions {
 impl UpstreamOptions {
     /// Returns the suffix of the upstream's name; empty for the defaults.
     fn name_suffix(&self) -> String {
+        let (hash_key, gateway) = (self.hash_by.as_ref(), self.client_cert_gateway.as_ref());
         let parts = [
             self.tls_label.as_ref().map(|transport| format!("_{transport}")),
-            self.connect_timeout_secs
-                .map(|seconds| format!("_connect{seconds}")),
-            self.idle_timeout_secs.map(|seconds| format!("_idle{seconds}")),
-            self.hash_by
-                .as_ref()
-                .map(|key| format!("_hash-{}", key.replace(':', "-"))),
-            self.client_cert_gateway
-                .as_ref()
-                .map(|gateway| format!("_{}", with_hash("client", &gateway.to_string()))),
+            self.connect_timeout_secs.map(|secs| format!("_connect{secs}")),
+            self.idle_timeout_secs.map(|secs| format!("_idle{secs}")),
+            hash_key.map(|key| format!("_hash-{}", key.replace(':', "-"))),
+            gateway.map(|gateway| format!("_{}", with_hash("client", &gateway.to_string()))),
         ];
         parts.into_iter().flatten().collect()
     }
@@ -88,12 +84,10 @@ impl Upstream {
             return;
         }
         let client = tls.client_cert.as_ref().map(|client| &client.chain_pem);
+        let describe = || format!("{} {:?} {client:?}", tls.server_name, tls.ca_bundle);
         self.options.tls_label = Some(match tls == BackendTls::insecure(&self.service) {
             true => "tls".to_owned(),
-            false => with_hash(
-                "tls",
-                &format!("{} {:?} {client:?}", tls.server_name, tls.ca_bundle),
-            ),
+            false => with_hash("tls", &describe()),
         });
         self.tls = Some(tls);
     }

@@ -39,10 +39,8 @@ fn validate_ingress(spec: &Value) -> Result<(), String> {
     for (number, rule) in array_items(&spec["rules"]).enumerate() {
         let written_host = rule["host"].as_str();
         if written_host.is_some_and(|host| host.contains(char::is_uppercase)) {
-            return Err(rejected(
-                &format!("rules[{number}].host"),
-                "invalid hostname; use lowercase letters",
-            ));
+            let field = format!("rules[{number}].host");
+            return Err(rejected(&field, "invalid hostname; use lowercase letters"));
         }
         if !rule["http"].is_null() && rule["http"]["paths"][0].is_null() {
             return Err(rejected(&format!("rules[{number}].http"), "it needs `paths`"));

@@ -26,10 +26,8 @@ pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> V
     });
     // If the input has IngressClasses, assume that the list is complete, except for the `weir` class that Weir's Helm chart
     // installs.
-    for class in ingress_classes
-        .iter()
-        .filter(|class| !has_classes || class.as_deref() == Some("weir"))
-    {
+    let is_assumed = |class: &&Option<String>| !has_classes || class.as_deref() == Some("weir");
+    for class in ingress_classes.iter().filter(is_assumed) {
         let name = class.as_deref().unwrap_or("nginx");
         let mut controllers = REPLACEABLE_CONTROLLERS
             .into_iter()
@@ -48,12 +46,8 @@ pub(crate) fn add_missing_classes(objects: &mut Objects, options: &Options) -> V
     }
     for (name, controller) in [("kong", KONG_CONTROLLER), ("weir", &*options.controller)] {
         if gateway_classes.contains(&Some(name.to_owned())) {
-            add_if_missing(
-                objects,
-                Kind::GatewayClass,
-                name,
-                json!({"metadata": {}, "spec": {"controllerName": controller}}),
-            );
+            let object = json!({"metadata": {}, "spec": {"controllerName": controller}});
+            add_if_missing(objects, Kind::GatewayClass, name, object);
         }
     }
     assumptions
@@ -76,11 +70,8 @@ fn take_over_chart_classes(objects: &mut Objects, options: &Options) -> Vec<Stri
         let classes: Vec<_> = classes.collect();
         for (name, mut class) in classes {
             let controller = class["spec"][key].as_str().unwrap_or_default();
-            if controller != options.controller
-                && controller
-                    .split_once('/')
-                    .is_some_and(|(domain, _)| domain == WEIR_GROUP)
-            {
+            let domain = controller.split_once('/').map(|(domain, _)| domain);
+            if controller != options.controller && domain == Some(WEIR_GROUP) {
                 let word = kind.resource().kind;
                 assumptions.push(format!(
                     "{word} `{name}`, with the controller `{controller}`, is served by this Weir"
@@ -115,10 +106,7 @@ pub(crate) fn missing_objects(objects: &Objects, options: &Options, config: Opti
     let targets = upstreams.flat_map(|one| &one.targets);
     let services = targets.filter_map(|target| parse_target(target.service.as_deref()?));
     referenced.extend(services.map(|(name, _)| (Kind::Service, name)));
-    let missing = referenced
-        .into_iter()
-        .filter(|(kind, name)| objects.get(*kind, name).is_none());
-    missing
-        .map(|(kind, name)| format!("{} {name}", kind.resource().kind))
-        .collect()
+    referenced.retain(|(kind, name)| objects.get(*kind, name).is_none());
+    let describe = |(kind, name): (Kind, Name)| format!("{} {name}", kind.resource().kind);
+    referenced.into_iter().map(describe).collect()
 }

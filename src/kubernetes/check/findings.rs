@@ -28,17 +28,14 @@ pub(super) struct Findings<'a> {
 impl<'a> Findings<'a> {
     pub(super) fn new(
         translation: &'a Translation,
-        outcomes: RouteOutcomes,
-        ingresses: BTreeMap<&'a Name, IngressReview>,
+        route_outcomes: RouteOutcomes,
+        ingress_reviews: BTreeMap<&'a Name, IngressReview>,
     ) -> Self {
+        let statuses = translation.statuses.iter();
         let mut findings = Self {
-            route_outcomes: outcomes,
-            ingress_reviews: ingresses,
-            objects_with_status: translation
-                .statuses
-                .iter()
-                .map(|one| (one.kind, &one.name))
-                .collect(),
+            route_outcomes,
+            ingress_reviews,
+            objects_with_status: statuses.map(|one| (one.kind, &one.name)).collect(),
             notes: translation.notes.iter().map(String::as_str).collect(),
             ..Self::default()
         };

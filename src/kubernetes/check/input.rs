@@ -62,9 +62,8 @@ pub(crate) fn read_manifest_file(text: &str) -> ManifestFile {
         }
         if input.errors.len() > ERRORS_MAX {
             input.errors.truncate(ERRORS_MAX);
-            input
-                .errors
-                .push("too many errors; the rest may not be checked".to_owned());
+            let message = "too many errors; the rest may not be checked";
+            input.errors.push(message.to_owned());
             break;
         }
     }
@@ -90,11 +89,9 @@ impl ManifestFile {
             }
         }
         let subject = subject.unwrap_or_default();
-        self.warnings.extend(
-            parsed
-                .duplicate_key_warning
-                .map(|text| format!("{subject}{text}")),
-        );
+        if let Some(text) = parsed.duplicate_key_warning {
+            self.warnings.push(format!("{subject}{text}"));
+        }
     }
 }
 

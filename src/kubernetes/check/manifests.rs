@@ -113,18 +113,13 @@ impl Manifests {
         objects.append(&mut self.unsupported_objects);
         self.warnings
             .extend(findings.notes.into_iter().map(str::to_owned));
+        let config = translation.configuration.as_ref();
+        let differences = differences::common_differences().filter(|_| has_nginx);
         ManifestReport {
             objects,
-            unchecked: assumptions::missing_objects(
-                &self.objects,
-                options,
-                translation.configuration.as_ref(),
-            ),
+            unchecked: assumptions::missing_objects(&self.objects, options, config),
             assumptions,
-            differences: differences::common_differences()
-                .filter(|_| has_nginx)
-                .map(str::to_owned)
-                .collect(),
+            differences: differences.map(str::to_owned).collect(),
             warnings: self.warnings,
         }
     }

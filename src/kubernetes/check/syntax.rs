@@ -72,10 +72,8 @@ fn parse_document(first_line: u64, text: &str) -> Result<ParsedDocument, String>
     };
     let values = values.map_err(|error| {
         let line = line_of(&error);
-        let (relative, absolute) = (
-            format!("line {line},"),
-            format!("line {},", first_line + line - 1),
-        );
+        let relative = format!("line {line},");
+        let absolute = format!("line {},", first_line + line - 1);
         let error = error.to_string().replace(&relative, &absolute);
         match text.contains("{{") {
             true => format!("invalid YAML: {error}; if it is a chart, check the output of `helm template`"),

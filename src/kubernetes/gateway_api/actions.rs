@@ -44,10 +44,8 @@ impl Action {
         for (index, filter) in filters.iter().enumerate() {
             let is_repeated = filters[..index].iter().any(|other| other.r#type == filter.r#type);
             if is_repeated && !matches!(&*filter.r#type, "RequestMirror" | "ExtensionRef") {
-                return Err(incompatible_filters_problem(format!(
-                    "filter {} is specified more than once",
-                    filter.r#type
-                )));
+                let message = format!("filter {} is specified more than once", filter.r#type);
+                return Err(incompatible_filters_problem(message));
             }
             action.add_filter(filter, context, unresolved)?;
         }
@@ -76,8 +74,8 @@ impl Action {
         unresolved: &mut Vec<Problem>,
     ) -> Result<(), Problem> {
         let origin = context.origin;
-        let filters = &mut self.filters;
-        if let ("RequestHeaderModifier", Some(spec)) = (&*filter.r#type, &filter.request_header_modifier) {
+        let (filters, kind) = (&mut self.filters, &*filter.r#type);
+        if let ("RequestHeaderModifier", Some(spec)) = (kind, &filter.request_header_modifier) {
             let mut names = spec.set.iter().chain(&spec.add).map(|one| &one.name);
             if names.any(|name| name.eq_ignore_ascii_case("host")) {
                 let message = "RequestHeaderModifier cannot change the Host header; use a URLRewrite filter with `hostname`";
@@ -85,32 +83,28 @@ impl Action {
             }
             let changes = filters::header_changes(spec, origin);
             filters.forwarding_settings.push(("request_headers", changes));
-        } else if let ("ResponseHeaderModifier", Some(spec)) =
-            (&*filter.r#type, &filter.response_header_modifier)
-        {
+        } else if let ("ResponseHeaderModifier", Some(spec)) = (kind, &filter.response_header_modifier) {
             let changes = filters::header_changes(spec, origin);
             filters.common_settings.push(("response_headers", changes));
-        } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
+        } else if let ("RequestRedirect", Some(spec)) = (kind, &filter.request_redirect) {
             filters.redirect = Some(filters::translate_redirect(spec, origin)?);
-        } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
+        } else if let ("URLRewrite", Some(spec)) = (kind, &filter.url_rewrite) {
             let rewrite = filters::translate_rewrite(spec, origin)?;
             if !rewrite.is_empty() {
                 filters.forwarding_settings.push(("rewrite", rewrite));
             }
-        } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
-            filters
-                .common_settings
-                .push(("cors", filters::translate_cors(spec, origin)));
-        } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
+        } else if let ("CORS", Some(spec)) = (kind, &filter.cors) {
+            let cors = filters::translate_cors(spec, origin);
+            filters.common_settings.push(("cors", cors));
+        } else if let ("RequestMirror", Some(spec)) = (kind, &filter.request_mirror) {
             let share = filters::mirror_fraction(spec)?;
             let upstream = context.resolve_upstream(&spec.backend_ref, unresolved);
             self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
-        } else if let ("ExtensionRef", Some(reference)) = (&*filter.r#type, &filter.extension_ref) {
+        } else if let ("ExtensionRef", Some(reference)) = (kind, &filter.extension_ref) {
             let plugin = Kind::KongPlugin.resource();
             if reference.group != plugin.group || reference.kind.as_deref() != Some(plugin.kind) {
-                return Err(unsupported(
-                    "filter type ExtensionRef is not supported for kinds other than KongPlugin",
-                ));
+                let message = "filter type ExtensionRef is not supported for kinds other than KongPlugin";
+                return Err(unsupported(message));
             }
             self.kong_plugin_names.push(reference.name.clone());
         } else {

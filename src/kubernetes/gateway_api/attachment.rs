@@ -44,16 +44,11 @@ pub(crate) fn attach_routes(
             let Some(&(position, set)) = position.filter(|_| parent.group == GATEWAY_API_GROUP) else {
                 continue;
             };
+            let target = (position, &gateways[position], set);
             attachments.push(Attachment {
                 parent: parent.clone(),
                 gateway_index: position,
-                listener_indexes: select_listeners(
-                    route,
-                    parent,
-                    (position, &gateways[position], set),
-                    objects,
-                    &hosts,
-                ),
+                listener_indexes: select_listeners(route, parent, target, objects, &hosts),
             });
         }
         hosts.record(route, &attachments, gateways);
@@ -81,10 +76,8 @@ fn select_listeners(
             && parent.port.is_none_or(|port| port == listener.port)
     });
     require_nonempty(&remaining, "NoMatchingParent", || {
-        format!(
-            "{} `{name}` has no listener that matches the sectionName and port",
-            parent.kind
-        )
+        let parent_kind = &parent.kind;
+        format!("{parent_kind} `{name}` has no listener that matches the sectionName and port")
     })?;
     remaining.retain(|(_, listener)| {
         listener.route_kinds.contains(&route.kind)
@@ -141,12 +134,9 @@ impl HostClaims {
     }
 
     fn conflicts(&self, kind: Kind, listener: ListenerId, wanted: &[Hostname]) -> bool {
-        let others = self
-            .0
-            .range((listener, Kind::GatewayClass)..=(listener, Kind::Namespace));
-        let mut others = others
-            .filter(|((_, other), _)| *other != kind)
-            .flat_map(|(_, hosts)| hosts);
+        let all_kinds = (listener, Kind::GatewayClass)..=(listener, Kind::Namespace);
+        let others = self.0.range(all_kinds).filter(|((_, other), _)| *other != kind);
+        let mut others = others.flat_map(|(_, hosts)| hosts);
         others.any(|taken| wanted.iter().any(|host| host.intersection(taken).is_some()))
     }
 }
@@ -163,8 +153,7 @@ pub(crate) fn route_counts_by_listener(
         if route.rejection().is_some() {
             continue;
         }
-        let listeners = attached_listeners(attachments, position);
-        for listener in listeners {
+        for listener in attached_listeners(attachments, position) {
             counts[listener] += 1;
         }
     }

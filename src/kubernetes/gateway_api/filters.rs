@@ -97,9 +97,8 @@ fn put_path(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
         "ReplaceFullPath" => item.set("path", rooted(&path.replace_full_path)),
         "ReplacePrefixMatch" => item.set("prefix", rooted(&path.replace_prefix_match)),
         other => {
-            return Err(unsupported(format!(
-                "path modifier type `{other}` is not supported"
-            )));
+            let message = format!("path modifier type `{other}` is not supported");
+            return Err(unsupported(message));
         }
     }
     Ok(())
@@ -164,8 +163,6 @@ pub(crate) fn translate_timeouts(
         ("response_timeout", backend),
         ("idle_timeout", idle),
     ];
-    Ok(keys
-        .into_iter()
-        .filter_map(|(key, time)| Some((key, timeout_item(time?, origin))))
-        .collect())
+    let to_setting = |(key, time): (_, Option<_>)| Some((key, timeout_item(time?, origin)));
+    Ok(keys.into_iter().filter_map(to_setting).collect())
 }

@@ -178,9 +178,7 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
         None if !rejected.is_empty() => Condition::new_true("Accepted", invalid()),
         None => Condition::new("Accepted", None),
     };
-    let unresolved = listeners
-        .iter()
-        .find(|listener| listener.unresolved_ref.is_some());
+    let unresolved = listeners.iter().find(|one| one.unresolved_ref.is_some());
     let unresolved = unresolved.map(|listener| {
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)

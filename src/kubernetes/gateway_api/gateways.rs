@@ -32,11 +32,7 @@ pub(crate) fn managed_gateway_classes<'o>(
     notes: &mut Vec<String>,
 ) -> Vec<ParsedObject<'o, GatewayClassSpec>> {
     let mut classes = objects.parse_all::<GatewayClassSpec>(Kind::GatewayClass, notes);
-    classes.retain(|class| {
-        options
-            .controllers()
-            .any(|controller| controller == class.spec.controller_name)
-    });
+    classes.retain(|class| options.controllers().any(|own| own == class.spec.controller_name));
     classes
 }
 
@@ -51,37 +47,33 @@ pub(crate) fn read_gateways<'o>(
     let mut gateways = keychain.objects.parse_all::<GatewaySpec>(Kind::Gateway, notes);
     // If listeners or ports run out, the older Gateways keep theirs.
     gateways.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
-    let managed = gateways
-        .into_iter()
-        .filter(|object| usable.contains(object.spec.gateway_class_name.as_str()));
+    gateways.retain(|object| usable.contains(object.spec.gateway_class_name.as_str()));
     let controller = |name: &str| {
         let class = classes.iter().find(|class| class.name.name == name);
         class.map_or_else(String::new, |class| class.spec.controller_name.clone())
     };
     let mut sets = listener_sets::sets_by_parent(keychain.objects, notes);
-    managed
-        .map(|object| {
-            let owner = (Kind::Gateway, object.name);
-            let mut listeners = read_listeners(&object.spec.listeners, owner, &object, keychain, notes);
-            mark_conflicts(&mut listeners);
-            let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
-            let from = (Kind::Gateway, &*object.name.namespace);
-            let sets = sets.remove(object.name).unwrap_or_default();
-            let mut gateway = Gateway {
-                rejection: spec_problem(&object.spec),
-                controller_name: controller(&object.spec.gateway_class_name),
-                backend_client_certificate: reference.map(|reference| {
-                    keychain.certificate_for(reference, from, "InvalidClientCertificateRef")
-                }),
-                listeners,
-                listener_sets: Vec::new(),
-                object,
-            };
-            listener_sets::attach_listener_sets(&mut gateway, sets, keychain, notes);
-            mark_host_overlaps(&mut gateway.listeners);
-            gateway
-        })
-        .collect()
+    let managed = gateways.into_iter().map(|object| {
+        let owner = (Kind::Gateway, object.name);
+        let mut listeners = read_listeners(&object.spec.listeners, owner, &object, keychain, notes);
+        mark_conflicts(&mut listeners);
+        let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
+        let from = (Kind::Gateway, &*object.name.namespace);
+        let load = |reference| keychain.certificate_for(reference, from, "InvalidClientCertificateRef");
+        let sets = sets.remove(object.name).unwrap_or_default();
+        let mut gateway = Gateway {
+            rejection: spec_problem(&object.spec),
+            controller_name: controller(&object.spec.gateway_class_name),
+            backend_client_certificate: reference.map(load),
+            listeners,
+            listener_sets: Vec::new(),
+            object,
+        };
+        listener_sets::attach_listener_sets(&mut gateway, sets, keychain, notes);
+        mark_host_overlaps(&mut gateway.listeners);
+        gateway
+    });
+    managed.collect()
 }
 
 /// Returns the first unsupported setting of a Gateway, as a problem.

@@ -67,16 +67,13 @@ pub(crate) fn attach_listener_sets<'o>(
         let rejection = check_parent(gateway, &object, keychain.objects);
         if rejection.is_none() {
             let owner = (Kind::ListenerSet, object.name);
-            for mut listener in
-                read_listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
-            {
+            let listeners = read_listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes);
+            for mut listener in listeners {
                 listener.listener_set_index = Some(gateway.listener_sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
                 if exceeds_certificate_limit(&listener, &gateway.listeners) {
-                    let message = format!(
-                        "a Gateway port supports at most {} certificates",
-                        maxima::CERTIFICATES_MAX
-                    );
+                    let maximum = maxima::CERTIFICATES_MAX;
+                    let message = format!("a Gateway port supports at most {maximum} certificates");
                     listener.rejection = Some(Problem::new("TooManyListeners", message));
                 }
                 gateway.listeners.push(listener);
@@ -98,10 +95,8 @@ fn check_parent(
         return Some(Problem::new("NotAllowed", message));
     }
     if gateway.rejection.is_some() || !gateway.listeners_of(None).any(|(_, one)| one.is_accepted()) {
-        return Some(Problem::new(
-            "ParentNotAccepted",
-            format!("Gateway `{parent}` is not accepted"),
-        ));
+        let message = format!("Gateway `{parent}` is not accepted");
+        return Some(Problem::new("ParentNotAccepted", message));
     }
     (gateway.listeners.len() + set.spec.listeners.len() > GATEWAY_LISTENERS_MAX).then(|| {
         let message =
@@ -136,9 +131,8 @@ fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) ->
 }
 
 fn exceeds_certificate_limit(listener: &Listener, earlier: &[Listener]) -> bool {
-    let served = earlier
-        .iter()
-        .filter(|other| other.port == listener.port && other.is_programmed());
+    let on_port = earlier.iter().filter(|other| other.port == listener.port);
+    let served = on_port.filter(|other| other.is_programmed());
     let count: usize = served.map(|other| other.certificates.len()).sum();
     count + listener.certificates.len() > maxima::CERTIFICATES_MAX
 }

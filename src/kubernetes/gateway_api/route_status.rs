@@ -31,22 +31,16 @@ pub(crate) fn route_status(
         conditions: conditions(attachment),
     });
     let current = route.status.to_value();
-    multi_controller_status(
-        route.kind,
-        (route.name, &route.metadata),
-        current,
-        entries,
-        options,
-    )
+    let object = (route.name, &route.metadata);
+    multi_controller_status(route.kind, object, current, entries, options)
 }
 
 /// Returns the `PartiallyInvalid` condition if some rules of the route are dropped.
 fn partially_invalid_condition(route: &Route<'_>) -> Option<Condition> {
     let rules = route.rules.iter();
     let broken = rules.filter_map(|rule| Some((&rule.label, rule.problem.as_ref()?)));
-    let messages: Vec<_> = broken
-        .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
-        .collect();
+    let messages = broken.map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message));
+    let messages: Vec<_> = messages.collect();
     let message = messages.join("; ");
     (!messages.is_empty()).then(|| Condition::new_true("PartiallyInvalid", unsupported(message)))
 }

@@ -122,14 +122,8 @@ fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut V
     if matches.is_empty() {
         matches.push(Match::default());
     }
-    let action = Action::read(
-        parts.filters,
-        parts.backends,
-        &parts.timeouts,
-        context,
-        unresolved,
-    );
-    match action {
+    let (filters, backends) = (parts.filters, parts.backends);
+    match Action::read(filters, backends, &parts.timeouts, context, unresolved) {
         Ok(action) => Rule::new(parts.name.unwrap_or_default().to_owned(), matches, action),
         Err(problem) => invalid_rule(matches, context, problem),
     }

@@ -48,9 +48,8 @@ pub(crate) fn service_states(
         let mut required = own_labels.iter();
         required.all(|(key, value)| labels.get(key) == Some(value))
     };
-    let existing = objects
-        .iter(Kind::Service)
-        .filter(|(name, _)| name.namespace == options.namespace);
+    let services = objects.iter(Kind::Service);
+    let existing = services.filter(|(name, _)| name.namespace == options.namespace);
     let existing = existing
         .filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object.to_value()).ok()?)));
     let existing: BTreeMap<&str, Service> = existing.filter(|(_, service)| is_own(service)).collect();

@@ -51,12 +51,9 @@ impl<'n> HostOwners<'n> {
     /// the nearest wildcard that covers it.
     pub(crate) fn conflicting_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
         let wildcards = host.covering_wildcards();
-        let owner = std::iter::once(host)
-            .chain(&wildcards)
-            .find_map(|one| self.0.get(one));
-        owner
-            .copied()
-            .filter(|owner| *owner != tenant && !tenant.is_empty() && !owner.is_empty())
+        let mut candidates = std::iter::once(host).chain(&wildcards);
+        let owner = candidates.find_map(|one| self.0.get(one)).copied();
+        owner.filter(|owner| *owner != tenant && !tenant.is_empty() && !owner.is_empty())
     }
 
     pub(crate) fn claim(&mut self, host: Hostname, tenant: &'n str) {
@@ -84,13 +81,10 @@ pub(crate) fn enforce_host_ownership(
                 let listeners = attachment.listener_indexes.iter().flatten();
                 let listeners = listeners.map(|index| &gateways[attachment.gateway_index].listeners[*index]);
                 let served = listeners.filter_map(|listener| written.intersection(&listener.hostname));
-                hosts.extend(served.map(|host| {
-                    (
-                        attachment.gateway_index,
-                        host.clone(),
-                        tenancy.tenant_on_host(host, namespace),
-                    )
-                }));
+                for host in served {
+                    let tenant = tenancy.tenant_on_host(host, namespace);
+                    hosts.push((attachment.gateway_index, host.clone(), tenant));
+                }
             }
             let conflict = hosts.iter().find_map(|(gateway, host, tenant)| {
                 Some((host, owners[*gateway].conflicting_owner(host, tenant)?))

@@ -28,14 +28,12 @@ fn policy_status<'g>(
             false => (GATEWAY_API_GROUP, "Gateway", name, &gateway.controller_name),
         };
         let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
-        let conditions = vec![
-            Condition::new("Accepted", policy.rejection()),
-            Condition::new("ResolvedRefs", policy.unresolved_ref.as_ref()),
-        ];
+        let accepted = Condition::new("Accepted", policy.rejection());
+        let resolved = Condition::new("ResolvedRefs", policy.unresolved_ref.as_ref());
         StatusEntry {
             controller: controller.clone(),
             reference: ancestor,
-            conditions,
+            conditions: vec![accepted, resolved],
         }
     });
     let object = (policy.object.name, &policy.object.metadata);

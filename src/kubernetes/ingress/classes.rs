@@ -25,20 +25,16 @@ pub(super) struct ManagedIngressClasses {
 
 impl ManagedIngressClasses {
     pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
-        let others = REPLACEABLE_CONTROLLERS
-            .into_iter()
-            .filter(|(name, _)| options.take_over.contains(*name));
-        let others: Vec<_> = others.collect();
+        let mut others = REPLACEABLE_CONTROLLERS.to_vec();
+        others.retain(|(name, _)| options.take_over.contains(*name));
         let by_name = others.iter().map(|(name, _)| ((*name).to_owned(), *name));
         let mut by_name: BTreeMap<_, _> = by_name.collect();
         let known = others.into_iter().chain([("weir", &*options.controller)]);
         let known: Vec<_> = known.collect();
         let mut default = None;
         for class in objects.parse_all::<IngressClassSpec>(Kind::IngressClass, notes) {
-            let adopted = known
-                .iter()
-                .find(|(_, controller)| *controller == class.spec.controller);
-            match adopted {
+            let mut candidates = known.iter();
+            match candidates.find(|(_, controller)| *controller == class.spec.controller) {
                 Some((name, _)) => {
                     by_name.insert(class.name.name.clone(), name);
                     let is_default = class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION);

@@ -78,9 +78,8 @@ fn redirects_to_https(ingress: &Ingress<'_>, path: &PathEntry<'_>) -> bool {
 
 fn has_annotation_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
     let annotations = &ingress.object.metadata.annotations;
-    annotations
-        .get(&format!("{NGINX_PREFIX}{flag}"))
-        .is_some_and(|value| value == "true")
+    let value = annotations.get(&format!("{NGINX_PREFIX}{flag}"));
+    value.is_some_and(|value| value == "true")
 }
 
 /// Returns the differences that apply to all Ingresses of ingress-nginx.

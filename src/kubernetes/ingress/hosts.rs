@@ -97,9 +97,8 @@ impl<'i> Hosts<'i> {
     /// Whether another Ingress serves the host `name`. If so, `ingress` does not redirect the requests for that host. Newer
     /// Ingresses of other namespaces do not count.
     pub(crate) fn is_redirect_source_taken(&self, ingress: &Ingress<'_>, name: &str) -> bool {
-        let tenant = self
-            .tenancy
-            .tenant_on_host_name(name, &ingress.object.name.namespace);
+        let namespace = &ingress.object.name.namespace;
+        let tenant = self.tenancy.tenant_on_host_name(name, namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
         hosts.any(|host| host.tenant == tenant || host.age_rank.is_some_and(|age| age < ingress.age_rank))
     }
@@ -121,9 +120,8 @@ impl<'i> Hosts<'i> {
 
     fn entry(&mut self, ingress: &'i Ingress<'i>, name: &'i str) -> &mut HostSettings<'i> {
         let group = self.merge_group(ingress, name);
-        let tenant = self
-            .tenancy
-            .tenant_on_host_name(name, &ingress.object.name.namespace);
+        let namespace = &ingress.object.name.namespace;
+        let tenant = self.tenancy.tenant_on_host_name(name, namespace);
         let host = self.by_name.entry(name).or_default().entry(group).or_default();
         host.tenant = tenant;
         host
@@ -242,9 +240,8 @@ fn inherit_from_older_groups<'i>(name: &str, groups: &mut HostSettingsByGroup<'i
 /// Decides which group of Ingresses answers the requests that match no path. Only the oldest tenant may, and only if all of its
 /// Ingresses belong to ingress-nginx.
 fn assign_unmatched_requests(groups: &mut HostSettingsByGroup<'_>) {
-    let has_other_class = groups
-        .iter()
-        .any(|(group, host)| host.age_rank.is_some() && host.older_ingress.is_none() && !group.is_nginx);
+    let mut oldest = groups.iter().filter(|(_, host)| host.older_ingress.is_none());
+    let has_other_class = oldest.any(|(group, host)| host.age_rank.is_some() && !group.is_nginx);
     for host in groups.values_mut() {
         host.has_catch_all |= has_other_class || host.older_ingress.is_some();
     }
@@ -278,17 +275,14 @@ impl<'i> HostSettings<'i> {
         self.app_root_redirect = self.app_root_redirect.or(options.app_root_redirect.as_ref());
         self.paths
             .extend(paths.iter().map(|one| (one.path.len(), &*one.path)));
-        self.has_catch_all |= ingress.object.spec.default_backend.is_some()
-            || paths
-                .iter()
-                .any(|one| is_root_path(one) && one.path_type != "Exact");
+        let matches_all = |one: &IngressPath| is_root_path(one) && one.path_type != "Exact";
+        self.has_catch_all |= ingress.object.spec.default_backend.is_some() || paths.iter().any(matches_all);
         self.passthrough.add_ingress(ingress, paths);
         let is_rewritten = |path: &IngressPath| options.rewrite_target_for(path).is_some();
         self.has_regex_paths |= options.uses_regex || paths.iter().any(is_rewritten);
         self.has_tls |= ingress.has_tls_for(name);
-        self.oldest_tls_ingress_rank = self
-            .oldest_tls_ingress_rank
-            .or(self.has_tls.then_some(ingress.age_rank));
+        let tls_rank = self.has_tls.then_some(ingress.age_rank);
+        self.oldest_tls_ingress_rank = self.oldest_tls_ingress_rank.or(tls_rank);
         self.may_redirect |= self.has_tls || options.is_https_forced;
         if self.aliases.is_empty() {
             self.aliases.clone_from(&options.host_aliases);
@@ -324,10 +318,8 @@ impl<'i> HostSettings<'i> {
         self.has_regex_paths |= other.has_regex_paths;
         self.has_tls |= other.has_tls;
         self.may_redirect |= other.may_redirect;
-        self.fail_closed_reason = self
-            .fail_closed_reason
-            .take()
-            .or_else(|| other.fail_closed_reason.clone());
+        let own_reason = self.fail_closed_reason.take();
+        self.fail_closed_reason = own_reason.or_else(|| other.fail_closed_reason.clone());
         self.app_root_redirect = other.app_root_redirect.or(self.app_root_redirect);
         if self.aliases.is_empty() {
             self.aliases.clone_from(&other.aliases);

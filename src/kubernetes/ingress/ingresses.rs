@@ -61,9 +61,8 @@ impl<'o> Ingresses<'o> {
                 ..IngressOptions::default()
             };
             let read_defaults = || nginx::ControllerDefaults::read(objects, options, diagnostics);
-            let defaults = settings
-                .is_nginx_class
-                .then(|| &*defaults.get_or_insert_with(read_defaults));
+            let is_nginx_class = settings.is_nginx_class;
+            let defaults = is_nginx_class.then(|| &*defaults.get_or_insert_with(read_defaults));
             let source = (&origin, &*object.name.namespace);
             nginx::translate_annotations(annotations, defaults, source, objects, &mut settings);
             kong::translate_annotations(annotations, &mut settings);
@@ -86,12 +85,9 @@ impl<'o> Ingresses<'o> {
         }
         all.sort_by_cached_key(|one| {
             // Among Ingresses of equal age, ingress-nginx prefers the name that sorts last.
-            let reversed = one
-                .options
-                .is_nginx_class
-                .then(|| Reverse(one.object.name.to_string()));
-            let created = one.object.metadata.creation_timestamp.clone();
-            (created, reversed, one.object.name)
+            let Ingress { object, options, .. } = one;
+            let reversed = options.is_nginx_class.then(|| Reverse(object.name.to_string()));
+            (object.metadata.creation_timestamp.clone(), reversed, object.name)
         });
         for (age, ingress) in all.iter_mut().enumerate() {
             ingress.age_rank = age;

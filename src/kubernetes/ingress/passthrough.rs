@@ -25,12 +25,10 @@ impl<'i> HostTlsPassthrough<'i> {
         }
         let name = ingress.object.name;
         self.is_requested |= ingress.options.is_passthrough;
-        self.connection_owner = self
-            .connection_owner
-            .or(paths.iter().any(is_root_path).then_some(name));
-        self.default_backend_ingress =
-            self.default_backend_ingress
-                .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
+        let with_root_path = paths.iter().any(is_root_path).then_some(name);
+        self.connection_owner = self.connection_owner.or(with_root_path);
+        let with_default_backend = ingress.object.spec.default_backend.as_ref().map(|_| name);
+        self.default_backend_ingress = self.default_backend_ingress.or(with_default_backend);
         self.ingresses.push(ingress);
     }
 

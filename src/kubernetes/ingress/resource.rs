@@ -56,9 +56,8 @@ impl Ingress<'_> {
     /// Whether a `tls` entry applies to `host`. In ingress-nginx, any entry applies to all hosts of the Ingress.
     pub(super) fn has_tls_for(&self, host: &str) -> bool {
         let covers = |listed: &String| {
-            Hostname::parse(listed)
-                .zip(Hostname::parse(host))
-                .is_some_and(|(listed, host)| listed.covers(&host))
+            let hostnames = Hostname::parse(listed).zip(Hostname::parse(host));
+            hostnames.is_some_and(|(listed, host)| listed.covers(&host))
         };
         let mut sections = self.object.spec.tls.iter();
         sections

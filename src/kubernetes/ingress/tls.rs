@@ -84,10 +84,8 @@ impl Ingresses<'_> {
                     continue;
                 }
                 let secret = Name::new(&*name.namespace, &*tls.secret_name);
-                let certificate = secrets
-                    .entry(secret.clone())
-                    .or_insert_with(|| keychain.load_from_secret(&secret));
-                let certificate = match certificate {
+                let load = || keychain.load_from_secret(&secret);
+                let certificate = match secrets.entry(secret.clone()).or_insert_with(load) {
                     Ok(certificate) => &*certificate,
                     Err(problem) => {
                         diagnostics.warn(ingress.key(), &problem.message);
@@ -96,9 +94,8 @@ impl Ingresses<'_> {
                 };
                 // ingress-nginx also uses the certificate for an unlisted host that it is valid for.
                 if ingress.options.is_nginx_class && !hosts.is_empty() && ingress.has_host_without_tls() {
-                    for_unlisted
-                        .entry(secret.clone())
-                        .or_insert_with(|| (ingress.age_rank, certificate.clone()));
+                    let entry = for_unlisted.entry(secret.clone());
+                    entry.or_insert_with(|| (ingress.age_rank, certificate.clone()));
                 }
                 claims.claimed_hosts.extend(hosts.iter().cloned());
                 if !certificates.add(secret, certificate, hosts) {

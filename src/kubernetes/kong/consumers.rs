@@ -178,9 +178,7 @@ impl Consumers {
         let references = self.plugin_referrers.get(plugin).into_iter().flatten();
         let references = references.filter(|(.., caller)| is_selected(&caller.1.namespace));
         // A consumer must not switch off the plugin of a group in another namespace.
-        let consumers = references
-            .clone()
-            .filter(|(scope_key, ..)| *scope_key == "consumer");
+        let consumers = references.clone().filter(|(scope, ..)| *scope == "consumer");
         let with_consumers: BTreeSet<_> = consumers.map(|(.., caller)| &caller.1.namespace).collect();
         let named = references.filter(|(scope_key, _, caller)| {
             (*scope_key == "consumer" || !with_consumers.contains(&caller.1.namespace))
@@ -232,12 +230,7 @@ fn consumer_item(
     consumers: &mut Consumers,
 ) -> Item {
     let origin = &origin(Kind::KongConsumer, object.name);
-    let Consumer {
-        username,
-        custom_id,
-        credentials,
-        groups,
-    } = &object.spec;
+    let (username, custom_id, groups) = (&object.spec.username, &object.spec.custom_id, &object.spec.groups);
     let mut item = Item::section(origin);
     let uid = &object.metadata.uid;
     for (key, text) in [("username", username), ("custom_id", custom_id), ("id", uid)] {
@@ -255,7 +248,7 @@ fn consumer_item(
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
         blockers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
     }
-    for secret in credentials {
+    for secret in &object.spec.credentials {
         let name = Name::new(&*object.name.namespace, &**secret);
         let texts = objects.parse::<SecretOrConfigMap>(Kind::Secret, &name);
         let list = texts.as_ref().and_then(credential_list_key);
@@ -294,10 +287,8 @@ fn consumer_item(
 fn credential_list_key(secret: &SecretOrConfigMap) -> Option<&'static str> {
     let label = secret.metadata.labels.get(CREDENTIAL_LABEL).cloned();
     let kind = label.or_else(|| secret.decoded_value(CREDENTIAL_TYPE_FIELD))?;
-    let (_, list) = LIST_KEY_BY_CREDENTIAL_TYPE
-        .into_iter()
-        .find(|(known, _)| *known == kind)?;
-    Some(list)
+    let mut lists = LIST_KEY_BY_CREDENTIAL_TYPE.into_iter();
+    lists.find(|(known, _)| *known == kind).map(|(_, list)| list)
 }
 
 /// Converts `secret` to an element of the credential list `list`; `None` if it is invalid.

@@ -204,10 +204,8 @@ impl KongConfig {
     /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
     pub(crate) fn to_rate_limit_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
-            let routes = rule
-                .plugin_set_indexes
-                .iter()
-                .filter_map(|class| names.get(class));
+            let plugin_sets = rule.plugin_set_indexes.iter();
+            let routes = plugin_sets.filter_map(|class| names.get(class));
             let routes: Vec<_> = routes.flatten().collect();
             let mut item = rule.rule_config.clone();
             item.put("route", Item::texts(rule.rule_config.origin(), routes.iter()));

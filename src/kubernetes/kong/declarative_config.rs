@@ -65,10 +65,8 @@ impl KongFileBuilder<'_> {
                     &class.service_plugins
                 };
                 for key in named {
-                    let callers =
-                        self.consumers
-                            .plugin_scopes_on_route(key, class.namespace.as_deref(), invalid);
-                    for caller in &callers {
+                    let namespace = class.namespace.as_deref();
+                    for caller in &self.consumers.plugin_scopes_on_route(key, namespace, invalid) {
                         let kind = self.plugins.kind(key);
                         if !self.plugins.is_active(key, invalid) {
                             levels.entry((number, key.clone())).or_insert(level);
@@ -86,10 +84,8 @@ impl KongFileBuilder<'_> {
         let numbered_sets = self.plugin_sets.iter().enumerate();
         for (number, _) in numbered_sets.filter(|(_, class)| class.rejects_all_requests) {
             let route = format!("r{number}");
-            plugin_instances.push(section_of(
-                &Origin::Nowhere,
-                &[("name", &INVALID_PLUGIN), ("route", &route)],
-            ));
+            let item = section_of(&Origin::Nowhere, &[("name", &INVALID_PLUGIN), ("route", &route)]);
+            plugin_instances.push(item);
         }
         plugin_instances.extend(self.consumer_plugins(invalid));
         let global = self.plugins.global_plugins();
@@ -102,19 +98,13 @@ impl KongFileBuilder<'_> {
     /// off.
     fn consumer_plugins(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
         let attached: BTreeSet<_> = self.plugin_namespaces.iter().map(|(key, _)| key).collect();
-        let (shared, own): (Vec<_>, Vec<_>) =
+        let (mut shared, own): (Vec<_>, Vec<_>) =
             self.consumers.plugins().partition(|key| attached.contains(key));
         let (mut plugin_instances, mut taken) = (Vec::new(), BTreeSet::new());
-        for key in own.into_iter().chain(
-            shared
-                .into_iter()
-                .filter(|key| self.plugins.restricts_requests(key)),
-        ) {
-            let is_unpaired = |namespace: &str| {
-                !self
-                    .plugin_namespaces
-                    .contains(&(key.clone(), namespace.to_owned()))
-            };
+        shared.retain(|key| self.plugins.restricts_requests(key));
+        let pairs = self.plugin_namespaces;
+        for key in own.into_iter().chain(shared) {
+            let is_unpaired = |namespace: &str| !pairs.contains(&(key.clone(), namespace.to_owned()));
             for caller in self.consumers.consumers_referencing(key, is_unpaired, invalid) {
                 // Skip a second plugin of the same type for this caller if routes use it. The conflict would invalidate it for
                 // those routes too.
@@ -135,10 +125,8 @@ impl KongFileBuilder<'_> {
         invalid: &BTreeMap<ObjectKey, Problem>,
         errors: &ConfigErrors,
     ) -> Option<(ObjectKey, Problem)> {
-        let problem = Problem::new(
-            "Invalid",
-            errors.as_slice().first().map(error_message).unwrap_or_default(),
-        );
+        let message = errors.as_slice().first().map(error_message);
+        let problem = Problem::new("Invalid", message.unwrap_or_default());
         let used_objects = self.used_objects(levels).into_iter();
         let mut others = used_objects.filter(|key| !invalid.contains_key(key));
         let key = others.find(|key| {

@@ -73,10 +73,8 @@ fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
         let origin = previous.origin().clone();
         let mut remaining = if previous.elements().is_empty() {
             let mut remaining = Item::section(&origin);
-            put_all(
-                &mut remaining,
-                previous.entries().filter(|(name, _)| !is_changed(name)),
-            );
+            let unchanged = previous.entries().filter(|(name, _)| !is_changed(name));
+            put_all(&mut remaining, unchanged);
             remaining
         } else {
             let names = previous.elements().iter().filter_map(Item::as_text);
@@ -86,10 +84,8 @@ fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
             if new.elements().is_empty() {
                 put_all(&mut remaining, new.entries());
             } else {
-                remaining = Item::list(
-                    &origin,
-                    remaining.elements().iter().chain(new.elements()).cloned(),
-                );
+                let elements = remaining.elements().iter().chain(new.elements());
+                remaining = Item::list(&origin, elements.cloned());
             }
         }
         put_unless_empty(&mut existing, &kind, remaining);

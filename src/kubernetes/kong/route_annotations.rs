@@ -173,9 +173,8 @@ fn restrict_to_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     let methods = split_list(&methods).filter(|method| !matches!(*method, "TRACE" | "CONNECT"));
     let methods: BTreeSet<_> = methods.collect();
     let restricted = matches.iter().flat_map(|one| {
-        let shared = methods
-            .iter()
-            .filter(|method| one.method.as_deref().is_none_or(|own| own == **method));
+        let is_shared = |method: &&&str| one.method.as_deref().is_none_or(|own| own == **method);
+        let shared = methods.iter().filter(is_shared);
         shared.take(METHODS_MAX + 1).map(|method| Match {
             method: Some((*method).to_owned()),
             ..one.clone()

@@ -50,29 +50,24 @@ pub(crate) fn apply_service_annotations(rule: &mut Rule, preserves_host: bool, o
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let mut settings = filters.forwarding_settings.iter();
-    let strips = settings.any(|(key, _)| *key == "strip_prefix");
-    filters
-        .forwarding_settings
-        .retain(|(key, _)| *key != "strip_prefix");
+    let settings = &mut filters.forwarding_settings;
+    let strips = settings.iter().any(|(key, _)| *key == "strip_prefix");
+    settings.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite_section_mut(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);
     let literal = base.replace('$', "$$");
     let paths: BTreeSet<&Path> = rule.matches.iter().map(|one| &one.path).collect();
+    let setting = |key| Some((key, text(rewrite, key)?));
+    let replaced_path = ["prefix", "path"].into_iter().find_map(setting);
     if strips {
         rewrite.set("prefix", base);
-    } else if let Some((key, path)) = ["prefix", "path"]
-        .into_iter()
-        .find_map(|key| Some((key, text(rewrite, key)?)))
-    {
+    } else if let Some((key, path)) = replaced_path {
         rewrite.set(key, format!("{base}{}", if path == "/" { "" } else { &path }));
     } else if let Some((regex, replacement)) = text(rewrite, "regex").zip(text(rewrite, "replacement")) {
         // The remainder of a stripped path may or may not start with a slash.
         rewrite.set("regex", regex.replace("(?P<rest>", "/?(?P<rest>"));
-        rewrite.set(
-            "replacement",
-            format!("{literal}/{}", replacement.trim_start_matches('/')),
-        );
+        let rest = replacement.trim_start_matches('/');
+        rewrite.set("replacement", format!("{literal}/{rest}"));
     } else if let (1, Some(Path::Prefix(prefix))) = (paths.len(), paths.first()) {
         // Avoid a regular expression in the common case, because a configuration can have only a limited number of them.
         rewrite.set("prefix", format!("{base}{prefix}"));

@@ -20,12 +20,10 @@ pub(crate) fn build_status_updates<'a>(
         let metadata = object.metadata()?;
         let current = object.status().to_value();
         let mut conditions = vec![Condition::new("Programmed", problem.as_ref())];
-        let issue = unenforced
-            .message_for(&(*kind, name.clone()))
-            .filter(|_| problem.is_none());
-        conditions.extend(
-            issue.map(|message| Condition::new_true("PartiallyInvalid", Problem::new("Invalid", message))),
-        );
+        let issue = unenforced.message_for(&(*kind, name.clone()));
+        let issue = issue.filter(|_| problem.is_none());
+        let issue = issue.map(|message| Problem::new("Invalid", message));
+        conditions.extend(issue.map(|issue| Condition::new_true("PartiallyInvalid", issue)));
         let merged = merge_conditions(&current["conditions"], conditions, metadata.generation, options);
         let new = json!({ "conditions": merged });
         Some(updated_status(*kind, (name, &metadata), current, new))

@@ -39,12 +39,8 @@ pub(crate) fn translate<'r, 'o: 'r>(
         for rule in route.rules.iter_mut().filter(|rule| !rule.is_for_plain_http()) {
             let mut class = PluginSet::default();
             class.add(&of_route, PluginLevel::Route);
-            let of_filters = plugins.resolve_plugin_names(
-                &referrer,
-                &rule.action.kong_plugin_names.join(","),
-                grants,
-                &mut differences,
-            );
+            let names = rule.action.kong_plugin_names.join(",");
+            let of_filters = plugins.resolve_plugin_names(&referrer, &names, grants, &mut differences);
             class.add(&of_filters, PluginLevel::Route);
             let services: BTreeSet<Name> = rule.action.upstreams().map(|one| one.service.clone()).collect();
             for service in services {

@@ -56,22 +56,19 @@ pub(super) struct PolicyRule {
 
 impl<'o> LimitPolicies<'o> {
     pub(crate) fn read(objects: &'o Objects, notes: &mut Vec<String>) -> Self {
-        let mut attached = HashMap::<_, BTreeSet<_>>::new();
+        let mut by_target = HashMap::<_, BTreeSet<_>>::new();
         let mut policies = Vec::new();
         for object in objects.parse_all::<LimitPolicySpec>(Kind::LimitPolicy, notes) {
             for (index, target) in object.spec.target_refs.iter().enumerate() {
                 if let Some(kind) = target_kind(target) {
                     let name = Name::new(&*object.name.namespace, &*target.name);
                     let key = (kind, name, target.section_name.clone());
-                    attached.entry(key).or_default().insert((policies.len(), index));
+                    by_target.entry(key).or_default().insert((policies.len(), index));
                 }
             }
             policies.push(Policy::new(object));
         }
-        Self {
-            policies,
-            by_target: attached,
-        }
+        Self { policies, by_target }
     }
 
     /// Returns the policies of `listener` of `gateway`. A `sectionName` never selects a listener of a `ListenerSet`.

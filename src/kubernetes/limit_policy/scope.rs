@@ -54,9 +54,8 @@ impl LimitPolicies<'_> {
                 rules.extend(scope.scoped_rules(item, has_one_target));
             }
             if rule.fails_routes_closed {
-                effects
-                    .fail_closed_routes
-                    .extend(scope.route_names.iter().cloned());
+                let route_names = scope.route_names.iter().cloned();
+                effects.fail_closed_routes.extend(route_names);
                 let upstreams = scope.upstreams.values().flat_map(BTreeMap::keys);
                 effects.fail_closed_upstreams.extend(upstreams.cloned());
             }

@@ -108,18 +108,17 @@ impl<'o> StatusCollector<'o> {
 fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&'s str, &'s str)> {
     let is_own = |entry: &&Value| options.controllers().any(|own| entry["controllerName"] == *own);
     let shared = array_items(&status["parents"]).chain(array_items(&status["ancestors"]));
-    let own = array_items(&status["listeners"])
-        .chain(shared.filter(is_own))
-        .chain([status]);
-    own.flat_map(move |part| array_items(&part["conditions"]))
-        .filter_map(|condition| {
-            let text = |key: &str| condition[key].as_str().unwrap_or_default();
-            let bad_types: &[&str] = if text("status") == "True" {
-                &NEGATIVE_CONDITIONS
-            } else {
-                &POSITIVE_CONDITIONS
-            };
-            let is_wrong = bad_types.contains(&text("type")) && !TRANSIENT_REASONS.contains(&text("reason"));
-            (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
-        })
+    let own = array_items(&status["listeners"]).chain(shared.filter(is_own));
+    let conditions = own
+        .chain([status])
+        .flat_map(move |part| array_items(&part["conditions"]));
+    conditions.filter_map(|condition| {
+        let text = |key: &str| condition[key].as_str().unwrap_or_default();
+        let bad_types: &[&str] = match text("status") {
+            "True" => &NEGATIVE_CONDITIONS,
+            _ => &POSITIVE_CONDITIONS,
+        };
+        let is_wrong = bad_types.contains(&text("type")) && !TRANSIENT_REASONS.contains(&text("reason"));
+        (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
+    })
 }

@@ -153,11 +153,8 @@ impl CertificateLoader<'_> {
     /// Loads the certificate in the Secret `name`. The caller must be permitted to use that Secret.
     pub(crate) fn load_from_secret(self, name: &Name) -> Result<Certificate, Problem> {
         let owner = (Kind::Gateway, &*name.namespace);
-        self.certificate_for(
-            &ObjectReference::named(&name.name),
-            owner,
-            "InvalidCertificateRef",
-        )
+        let reference = ObjectReference::named(&name.name);
+        self.certificate_for(&reference, owner, "InvalidCertificateRef")
     }
 
     fn load_data(
@@ -170,10 +167,8 @@ impl CertificateLoader<'_> {
         let expected = kind.resource().kind;
         let actual = reference.kind.as_deref().unwrap_or(expected);
         if !reference.group.is_empty() || actual != expected {
-            let message = format!(
-                "`{}` has kind {actual} in group `{}`; expected a {expected}",
-                reference.name, reference.group
-            );
+            let ObjectReference { name, group, .. } = reference;
+            let message = format!("`{name}` has kind {actual} in group `{group}`; expected a {expected}");
             return Err(Problem::new(unknown, message));
         }
         let name = reference.target_name(namespace);
@@ -206,11 +201,10 @@ fn is_ca_bundle(pem: &str) -> bool {
 fn check_key_pair(cert: &str, key: &str) -> Result<(), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
     let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;
-    if chain.len() > CHAIN_LENGTH_MAX {
-        return Err(format!(
-            "`tls.crt` contains {} certificates; the maximum is {CHAIN_LENGTH_MAX}",
-            chain.len()
-        ));
+    let length = chain.len();
+    if length > CHAIN_LENGTH_MAX {
+        let message = format!("`tls.crt` contains {length} certificates; the maximum is {CHAIN_LENGTH_MAX}");
+        return Err(message);
     }
     let leaf = chain.first().ok_or("`tls.crt` contains no certificate")?;
     X509::from_der(leaf).map_err(|error| format!("`tls.crt` is not a valid X.509 certificate: {error}"))?;

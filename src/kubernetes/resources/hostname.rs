@@ -71,10 +71,8 @@ impl Hostname {
         };
         let ancestors = std::iter::successors(parent, |name| name.split_once('.').map(|(_, parent)| parent));
         let child = parent.map(|parent| Self::OneLabelWildcard(parent.to_owned()));
-        child
-            .into_iter()
-            .chain(ancestors.map(|name| Self::Wildcard(name.to_owned())))
-            .collect()
+        let ancestors = ancestors.map(|name| Self::Wildcard(name.to_owned()));
+        child.into_iter().chain(ancestors).collect()
     }
 
     /// Returns the pattern for the hosts that both match. If two patterns overlap, one always covers the other.

@@ -49,9 +49,8 @@ pub(crate) fn origin(kind: Kind, name: &Name) -> Origin {
 pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
     let Origin::Object(text) = origin else { return None };
     let (kind_name, name) = text.split_once(' ')?;
-    let kind = Kind::ALL
-        .into_iter()
-        .find(|kind| kind.resource().kind == kind_name)?;
+    let mut kinds = Kind::ALL.into_iter();
+    let kind = kinds.find(|kind| kind.resource().kind == kind_name)?;
     let (namespace, name) = name.split_once('/').unwrap_or(("", name));
     Some((kind, Name::new(namespace, name)))
 }

@@ -46,9 +46,8 @@ impl Route<'_> {
     /// Returns the messages about invalid rules and about the first unresolved reference.
     pub(crate) fn problem_messages(&self) -> impl Iterator<Item = String> + '_ {
         let broken = self.rules.iter().filter_map(|rule| rule.problem.as_ref());
-        broken
-            .chain(&self.unresolved_ref)
-            .map(|problem| problem.message.clone())
+        let problems = broken.chain(&self.unresolved_ref);
+        problems.map(|problem| problem.message.clone())
     }
 
     /// Returns the warnings about the annotations of the route and of its Services, each with its object.

@@ -44,9 +44,8 @@ pub(crate) fn build<'r>(
         let listeners = socket.listeners_in(gateways);
         let covering = listeners.filter(|listener| listener.hostname.covers(host));
         let listener = covering.max_by_key(|listener| listener.hostname.precedence());
-        listener.map_or_else(BTreeSet::new, |listener| {
-            policies_of(gateway.object.name, listener)
-        })
+        let policies = listener.map(|listener| policies_of(gateway.object.name, listener));
+        policies.unwrap_or_default()
     };
     let mut table = RouteTable::default();
     let mut sockets = ports_to_listen_on(gateways, entrances, &mut table.unserved_gateways);
@@ -90,9 +89,8 @@ pub(crate) fn build<'r>(
         route.listener_names.retain(|name| !dropped.contains(name));
         !route.listener_names.is_empty()
     });
-    table
-        .routes
-        .sort_by_key(|route| (route.source_rule.is_none(), route.source_rule));
+    let source_order = |route: &ProxyRoute<'_>| (route.source_rule.is_none(), route.source_rule);
+    table.routes.sort_by_key(source_order);
     sockets.retain(|socket| !dropped.contains(&socket.name));
     table.ports = sockets;
     table
@@ -116,15 +114,14 @@ fn ports_to_listen_on(
             {
                 unserved.insert(position);
             } else if is_served {
+                let has_certificates = |index: &usize| !gateway.listeners[*index].certificates.is_empty();
                 sockets.push(GatewayPort {
                     name: listener_name(gateway.object.name, *port),
                     gateway_index: position,
                     port: *port,
                     pod_port: *pod_port,
                     presents_backend_client_cert: matches!(gateway.backend_client_certificate, Some(Ok(_))),
-                    has_tls: listeners
-                        .iter()
-                        .any(|index| !gateway.listeners[*index].certificates.is_empty()),
+                    has_tls: listeners.iter().any(has_certificates),
                     listener_indexes: listeners,
                 });
             }

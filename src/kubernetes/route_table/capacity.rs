@@ -55,13 +55,11 @@ impl RouteTableCapacity {
             .filter(|text| !self.compiled_patterns.contains_key(*text))
             .filter_map(|text| Some((text.to_owned(), Pattern::try_new(text).ok()?)))
             .collect();
+        let listener_matches = |route: &ProxyRoute<'_>| pairs(route) * route.listener_names.len();
         let needed = [
             routes.len(),
             routes.iter().map(pairs).sum(),
-            routes
-                .iter()
-                .map(|route| pairs(route) * route.listener_names.len())
-                .sum(),
+            routes.iter().map(listener_matches).sum(),
             patterns.len(),
             patterns.values().filter(|pattern| pattern.is_large()).count(),
             upstreams.len(),

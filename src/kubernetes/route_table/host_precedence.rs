@@ -38,10 +38,8 @@ impl HostClaims {
         let mut levels = BTreeMap::<usize, BTreeMap<Hostname, HostPrecedence>>::new();
         for (position, (route, attachments)) in routes.iter().zip(attachments).enumerate() {
             let attached = attached_listeners(attachments, socket.gateway_index);
-            for listener in attached
-                .iter()
-                .filter(|index| socket.listener_indexes.contains(index))
-            {
+            let is_on_port = |index: &&usize| socket.listener_indexes.contains(index);
+            for listener in attached.iter().filter(is_on_port) {
                 let hostname = &listeners[*listener].hostname;
                 for written in &route.hostnames {
                     let Some(host) = written.intersection(hostname) else {
@@ -54,11 +52,8 @@ impl HostClaims {
                         continue;
                     }
                     let rank = route.host_ranks.get(written).copied().unwrap_or(0);
-                    let level = (
-                        hostname.precedence(),
-                        written.precedence(),
-                        (matches!(written, Hostname::OneLabelWildcard(_)), rank),
-                    );
+                    let tie_breaker = (matches!(written, Hostname::OneLabelWildcard(_)), rank);
+                    let level = (hostname.precedence(), written.precedence(), tie_breaker);
                     let of_route = levels.entry(position).or_default();
                     let existing = of_route.entry(host.clone()).or_insert(level);
                     *existing = level.max(*existing);
@@ -66,9 +61,8 @@ impl HostClaims {
             }
         }
         let closed = hostnames.iter().filter(|hostname| {
-            hostnames
-                .iter()
-                .any(|other| other != *hostname && other.covers(hostname))
+            let mut others = hostnames.iter();
+            others.any(|other| other != *hostname && other.covers(hostname))
         });
         let closed =
             closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), (false, 0))));
@@ -76,11 +70,9 @@ impl HostClaims {
         let priorities = priorities_by_precedence(&levels, &closed);
         let priority = |(host, level)| (host, priorities.get(&level).copied().unwrap_or_default());
         let ranked = |hosts: BTreeMap<Hostname, HostPrecedence>| hosts.into_iter().map(priority).collect();
+        let ranked_routes = levels.into_iter().map(|(route, hosts)| (route, ranked(hosts)));
         Self {
-            hosts_by_route: levels
-                .into_iter()
-                .map(|(route, hosts)| (route, ranked(hosts)))
-                .collect(),
+            hosts_by_route: ranked_routes.collect(),
             not_found_priority_by_host: ranked(closed),
             claimed_matches: HashSet::new(),
         }
@@ -96,16 +88,13 @@ impl HostClaims {
         let mut free = BTreeMap::<_, Vec<_>>::new();
         for (host, priority) in self.hosts_by_route.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
-            let matches = matches.filter(|(_, one)| {
-                self.claimed_matches
-                    .insert((*priority, host.clone(), (*one).clone()))
-            });
+            let claimed = &mut self.claimed_matches;
+            let matches =
+                matches.filter(|(_, one)| claimed.insert((*priority, host.clone(), (*one).clone())));
             let matches: Vec<_> = matches.map(|(index, _)| index).collect();
             if !matches.is_empty() {
-                let is_any = *host == Hostname::Any;
-                free.entry((*priority, is_any, matches))
-                    .or_default()
-                    .push(host.clone());
+                let group = (*priority, *host == Hostname::Any, matches);
+                free.entry(group).or_default().push(host.clone());
             }
         }
         free
@@ -116,10 +105,8 @@ impl HostClaims {
         let everything = Match::default();
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();
         for (host, priority) in &self.not_found_priority_by_host {
-            if !self
-                .claimed_matches
-                .contains(&(*priority, host.clone(), everything.clone()))
-            {
+            let catch_all = (*priority, host.clone(), everything.clone());
+            if !self.claimed_matches.contains(&catch_all) {
                 hosts.entry(*priority).or_default().push(host.clone());
             }
         }
@@ -151,12 +138,7 @@ fn priorities_by_precedence(
 ) -> BTreeMap<HostPrecedence, u16> {
     let all = || levels.values().flatten();
     let mut by_host = BTreeMap::new();
-    let is_host_order_enough = all().all(|(host, level)| {
-        by_host
-            .insert(host, level)
-            .is_none_or(|existing| existing == level)
-    });
-    if is_host_order_enough {
+    if all().all(|(host, level)| by_host.insert(host, level).is_none_or(|other| other == level)) {
         return BTreeMap::new();
     }
     let levels = all().map(|(_, level)| *level);

@@ -86,9 +86,8 @@ impl RouteTable<'_> {
             .collect();
         let mut closed = BTreeMap::new();
         for one in &mut self.routes {
-            let source = one
-                .source_rule
-                .filter(|(route, _)| is_protected(&routes[*route]) == Some(false));
+            let is_exposed = |(route, _): &(usize, usize)| is_protected(&routes[*route]) == Some(false);
+            let source = one.source_rule.filter(is_exposed);
             let Some(source) = source else { continue };
             // The paths of another namespace cannot lead to the protected backend.
             let namespace = &routes[source.0].name.namespace;
@@ -138,10 +137,8 @@ impl RouteTable<'_> {
     pub(crate) fn route_names_by_plugin_set(&self) -> BTreeMap<usize, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
         for route in self.routes.iter().filter(|route| route.source_rule.is_some()) {
-            names
-                .entry(route.plugin_set_index)
-                .or_default()
-                .push(&*route.name);
+            let names_of_set = names.entry(route.plugin_set_index).or_default();
+            names_of_set.push(&*route.name);
         }
         names
     }

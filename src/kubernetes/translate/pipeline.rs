@@ -150,12 +150,8 @@ fn run_pipeline(
     }));
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_config_document(
-            &gateways,
-            &kong_config,
-            |route| effects.fails_route_closed(route),
-            options,
-        );
+        let is_closed = |route: &ProxyRoute<'_>| effects.fails_route_closed(route);
+        let mut document = table.to_config_document(&gateways, &kong_config, is_closed, options);
         let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));

@@ -132,10 +132,8 @@ impl DraftConfig {
     }
 
     fn entry_names(&self, list: &str) -> BTreeSet<String> {
-        self.list_entries(list)
-            .iter()
-            .map(|one| name(one).to_owned())
-            .collect()
+        let names = self.list_entries(list).iter().map(name);
+        names.map(str::to_owned).collect()
     }
 
     /// Replaces each element of `list` with the result of `edit`, which gets its index.

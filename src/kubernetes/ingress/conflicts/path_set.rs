@@ -35,11 +35,7 @@ impl<'p> PathSet<'p> {
             Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), PrefixCoverage::AnySuffix),
             Path::Regex(pattern) => regex_prefix_and_coverage(pattern),
         };
-        let prefix = if prefix.is_empty() {
-            "/".to_owned()
-        } else {
-            prefix.to_ascii_lowercase()
-        };
+        let prefix = if prefix.is_empty() { "/" } else { &prefix }.to_ascii_lowercase();
         Self {
             prefix,
             coverage,
@@ -116,12 +112,8 @@ fn regex_prefix_and_coverage(pattern: &str) -> (String, PrefixCoverage) {
     let ending = plain.trim_start_matches('^').strip_prefix(&prefix);
     let ending = ending.filter(|_| is_open_ended);
     let is_in = |endings: &[&str]| {
-        ending.is_some_and(|ending| {
-            endings.contains(&ending)
-                || ending
-                    .strip_suffix(".*")
-                    .is_some_and(|ending| endings.contains(&ending))
-        })
+        let is_known = |ending: &str| endings.contains(&ending);
+        ending.is_some_and(|ending| is_known(ending) || ending.strip_suffix(".*").is_some_and(is_known))
     };
     let coverage = if is_in(&PREFIX_REGEX_ENDINGS) {
         PrefixCoverage::AnySuffix

@@ -86,11 +86,8 @@ impl<'i> PathPrecedence<'i> {
         if self.is_exact {
             return usize::MAX;
         }
-        let above = || {
-            protected
-                .iter()
-                .filter(|other| self.prefix.starts_with(&other.prefix))
-        };
+        let is_above = |other: &&&Self| self.prefix.starts_with(&other.prefix);
+        let above = || protected.iter().filter(is_above);
         let level = |other: &&Self| 2 * other.prefix.len() + 1;
         let competing = above().filter(|other| self.overlaps(other));
         let limits = competing.filter_map(|other| match other.group == self.group {
@@ -106,19 +103,11 @@ impl<'i> PathPrecedence<'i> {
 /// path.
 pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &HostSharingPolicy) {
     let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
-    for (
-        index,
-        RouteDraft {
-            path_precedence: claim,
-            route,
-            ..
-        },
-    ) in routes.iter().enumerate()
-    {
+    for (index, draft) in routes.iter().enumerate() {
+        let (claim, route) = (&draft.path_precedence, &draft.route);
         for host in &route.hostnames {
-            let claims = by_host
-                .entry((host, tenancy.tenant_on_host(host, &route.name.namespace)))
-                .or_default();
+            let tenant = tenancy.tenant_on_host(host, &route.name.namespace);
+            let claims = by_host.entry((host, tenant)).or_default();
             claims.extend(claim.as_ref().map(|claim| (index, claim)));
         }
     }
@@ -128,9 +117,8 @@ pub(crate) fn assign_precedence_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy
         if all().all(|claim| claim.group == claims[0].1.group) {
             continue;
         }
-        let protected: Vec<_> = all()
-            .filter(|claim| claim.may_restrict_access && !claim.is_exact)
-            .collect();
+        let protected = all().filter(|claim| claim.may_restrict_access && !claim.is_exact);
+        let protected: Vec<_> = protected.collect();
         let mut regexes = all().filter(|claim| claim.is_regex);
         if !regexes.any(|claim| protected.iter().any(|other| claim.may_bypass(other))) {
             continue;

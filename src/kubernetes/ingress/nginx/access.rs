@@ -41,15 +41,12 @@ pub(crate) fn translate_source_ranges(annotations: &Annotations<'_>, options: &m
         .set_on_ingress("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
     let blocked = annotations.global_setting("block-cidrs");
-    let denied = annotations
-        .get("denylist-source-range")
-        .filter(|list| Some(*list) != blocked);
+    let denied = annotations.get("denylist-source-range");
+    let denied = denied.filter(|list| Some(*list) != blocked);
     let mut item = Item::section(annotations.origin);
     for (key, lists) in [("allow", [allowed, None]), ("deny", [denied, blocked])] {
-        let networks = Item::texts(
-            annotations.origin,
-            lists.into_iter().flatten().flat_map(split_list),
-        );
+        let ranges = lists.into_iter().flatten().flat_map(split_list);
+        let networks = Item::texts(annotations.origin, ranges);
         if !networks.is_empty() {
             item.put(key, networks);
         } else if lists != [None, None] {
@@ -90,15 +87,12 @@ pub(crate) fn translate_external_auth(annotations: &Annotations<'_>, options: &m
         service.settings.set("method", method);
     }
     if let Some(names) = get("auth-response-headers") {
-        service
-            .settings
-            .put("copy_headers", Item::texts(annotations.origin, split_list(names)));
+        let names = Item::texts(annotations.origin, split_list(names));
+        service.settings.put("copy_headers", names);
     }
     if let Some(url) = get("auth-signin") {
-        service.settings.set(
-            "sign_in",
-            translate_sign_in_url(url, get("auth-signin-redirect-param").unwrap_or("rd")),
-        );
+        let url = translate_sign_in_url(url, get("auth-signin-redirect-param").unwrap_or("rd"));
+        service.settings.set("sign_in", url);
     }
     options.external_auth = Some(service);
 }
@@ -106,11 +100,10 @@ pub(crate) fn translate_external_auth(annotations: &Annotations<'_>, options: &m
 /// Converts the nginx variables in a sign-in `url`, and appends the original request URL as `parameter` unless it is already
 /// there.
 fn translate_sign_in_url(url: &str, parameter: &str) -> String {
-    let url = SIGN_IN_VARIABLES
-        .iter()
-        .fold(url.to_owned(), |url, (variable, placeholder)| {
-            url.replace(variable, placeholder)
-        });
+    let mut url = url.to_owned();
+    for (variable, placeholder) in SIGN_IN_VARIABLES {
+        url = url.replace(variable, placeholder);
+    }
     let Some((_, query)) = url.split_once('?') else {
         return format!("{url}?{parameter}={{scheme}}://{{host}}{{uri}}");
     };

@@ -12,10 +12,8 @@ pub(crate) fn translate_affinity(annotations: &Annotations<'_>, options: &mut In
     } else if let Some(variable) = annotations.get("upstream-hash-by") {
         options.upstream_options.hash_by = hash_key_for_variable(variable);
         if options.upstream_options.hash_by.is_none() {
-            options.warn_unsupported(
-                &format!("{PREFIX}upstream-hash-by: {variable}"),
-                "requests are balanced round robin",
-            );
+            let annotation = format!("{PREFIX}upstream-hash-by: {variable}");
+            options.warn_unsupported(&annotation, "requests are balanced round robin");
         }
     }
 }
@@ -25,10 +23,8 @@ fn translate_session_cookie(annotations: &Annotations<'_>, options: &mut Ingress
     let key = format!("cookie:{name}");
     // The key also becomes part of the upstream's name.
     if key.parse::<HashBy>().is_err() || !is_alphanumeric_or(name, "-_.") {
-        return options.warn_unsupported(
-            &format!("{PREFIX}session-cookie-name: {name}"),
-            "requests are balanced round robin",
-        );
+        let annotation = format!("{PREFIX}session-cookie-name: {name}");
+        return options.warn_unsupported(&annotation, "requests are balanced round robin");
     }
     let mut attributes = vec!["HttpOnly".to_owned()];
     let seconds = annotations.number("session-cookie-max-age", options);

@@ -59,9 +59,8 @@ impl<'a> Annotations<'a> {
     pub(super) fn number(&self, name: &str, options: &mut IngressOptions) -> Option<u32> {
         let number = self.get(name)?.parse().ok();
         if number.is_none() {
-            options
-                .warnings
-                .push(format!("`{PREFIX}{name}` is not a whole number; it is ignored"));
+            let message = format!("`{PREFIX}{name}` is not a whole number; it is ignored");
+            options.warnings.push(message);
         }
         number
     }

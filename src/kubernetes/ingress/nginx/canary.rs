@@ -38,21 +38,16 @@ pub(crate) fn translate_canary(annotations: &Annotations<'_>, options: &mut Ingr
     if let Some(cookie) = annotations.get("canary-by-cookie") {
         let name: String = cookie.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
         for (word, selects) in switches {
-            add(
-                "cookie",
-                ValueMatch::Regex(format!("(?:.*; *)?{name}={word}(?:;.*)?")),
-                selects,
-            );
+            let pattern = format!("(?:.*; *)?{name}={word}(?:;.*)?");
+            add("cookie", ValueMatch::Regex(pattern), selects);
         }
     }
     let weight_total = annotations.number("canary-weight-total", options);
     let weight_total = weight_total.unwrap_or(0).clamp(100, WEIGHT_MAX);
+    let weight = annotations.number("canary-weight", options).unwrap_or(0);
     options.canary = Some(Canary {
         conditions,
-        weight: annotations
-            .number("canary-weight", options)
-            .unwrap_or(0)
-            .min(weight_total),
+        weight: weight.min(weight_total),
         weight_total,
     });
 }

@@ -8,10 +8,8 @@ pub(crate) fn translate_header_annotations(annotations: &Annotations<'_>, option
         match (name, annotations.get(name)) {
             (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
             (_, Some(value)) if !is_constant_per_path(value) => {
-                options.warn_unsupported(
-                    &format!("{PREFIX}{name}: {value}"),
-                    "use a value without request variables",
-                );
+                let annotation = format!("{PREFIX}{name}: {value}");
+                options.warn_unsupported(&annotation, "use a value without request variables");
             }
             ("upstream-vhost", Some(host)) => options.upstream_host = Some(host.to_owned()),
             (_, Some(prefix)) => options.forwarded_prefix = Some(prefix.to_owned()),
@@ -44,10 +42,8 @@ pub(crate) fn apply_header_snippet(directives: &[Vec<String>], options: &mut Ing
             }
             ["proxy_hide_header" | "more_clear_headers", ref names @ ..] => {
                 for name in names {
-                    response.apply(
-                        Some(*name).filter(|name| !name.starts_with('-'))?,
-                        HeaderChange::Remove,
-                    )?;
+                    let name = Some(*name).filter(|name| !name.starts_with('-'))?;
+                    response.apply(name, HeaderChange::Remove)?;
                 }
             }
             _ => return None,

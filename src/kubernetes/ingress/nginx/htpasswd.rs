@@ -46,17 +46,14 @@ fn load_htpasswd_users(
     let name = annotations
         .secret_name(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
     options.htpasswd_secret = Some(name.clone());
-    if annotations.cluster_objects.is_assumed_valid(Kind::Secret, &name) {
+    let objects = annotations.cluster_objects;
+    if objects.is_assumed_valid(Kind::Secret, &name) {
         return Ok(vec![PLACEHOLDER_USER.to_owned()]);
     }
-    let secret = annotations
-        .cluster_objects
-        .parse::<SecretOrConfigMap>(Kind::Secret, &name);
+    let secret = objects.parse::<SecretOrConfigMap>(Kind::Secret, &name);
     let secret = secret.ok_or_else(|| format!("htpasswd Secret `{name}` not found"))?;
-    let lines: Vec<(String, String)> = match annotations
-        .set_on_ingress("auth-secret-type")
-        .unwrap_or("auth-file")
-    {
+    let secret_type = annotations.set_on_ingress("auth-secret-type");
+    let lines: Vec<(String, String)> = match secret_type.unwrap_or("auth-file") {
         "auth-file" => {
             let file = secret.decoded_value("auth");
             let file =
@@ -70,9 +67,8 @@ fn load_htpasswd_users(
             users.map(|user| (format!("key `{user}`"), line(user))).collect()
         }
         other => {
-            return Err(format!(
-                "`{PREFIX}auth-secret-type: {other}` must be `auth-file` or `auth-map`"
-            ));
+            let message = format!("`{PREFIX}auth-secret-type: {other}` must be `auth-file` or `auth-map`");
+            return Err(message);
         }
     };
     let (mut users, mut skipped) = (Vec::new(), Vec::new());

@@ -106,9 +106,8 @@ fn parse_location(modifier: &str, path: &str, block: &[Directive]) -> Option<Loc
         match directive.words()[..] {
             ["return", status] => {
                 let is_supported = |status: &u16| matches!(status, 200 | 204 | 400..=443 | 445..=599);
-                returned = returned.or(Some(LocationResponse::Status(
-                    status.parse().ok().filter(is_supported)?,
-                )));
+                let status = status.parse().ok().filter(is_supported)?;
+                returned = returned.or(Some(LocationResponse::Status(status)));
             }
             ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
                 if !url.contains(['?', '#']) =>
@@ -139,8 +138,6 @@ fn redirect_config(url: &str, status: u16) -> Option<Item> {
         let item = redirect_to(url, status, false, &Origin::Nowhere).filter(|_| url.starts_with("http"))?;
         return (!item.get("host")?.as_text()?.contains('$')).then_some(item);
     }
-    Some(section_of(
-        &Origin::Nowhere,
-        &[("status", &status), ("path", &path)],
-    ))
+    let item = section_of(&Origin::Nowhere, &[("status", &status), ("path", &path)]);
+    Some(item)
 }

@@ -24,15 +24,12 @@ pub(crate) fn translate_https_redirect(annotations: &Annotations<'_>, options: &
 /// Translates `temporal-redirect` and `permanent-redirect`. The temporary redirect takes precedence.
 pub(crate) fn translate_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let kinds = [("temporal-redirect", 302), ("permanent-redirect", 301)];
-    let Some((name, status, url)) = kinds
-        .into_iter()
-        .find_map(|(name, status)| Some((name, status, annotations.get(name)?)))
-    else {
+    let with_url = |(name, status)| Some((name, status, annotations.get(name)?));
+    let Some((name, status, url)) = kinds.into_iter().find_map(with_url) else {
         return;
     };
-    let status = annotations
-        .number(&format!("{name}-code"), options)
-        .unwrap_or(status);
+    let written_status = annotations.number(&format!("{name}-code"), options);
+    let status = written_status.unwrap_or(status);
     let location = url.trim_end_matches("$request_uri");
     if location.contains(['?', '#']) {
         options.warnings.push(format!(
@@ -72,10 +69,8 @@ pub(crate) fn translate_rewrite(annotations: &Annotations<'_>, options: &mut Ing
 
 pub(crate) fn translate_app_root(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let path = annotations.get("app-root").unwrap_or_default();
-    options.app_root_redirect = Some(section_of(
-        annotations.origin,
-        &[("status", &302), ("path", &path)],
-    ));
+    let redirect = section_of(annotations.origin, &[("status", &302), ("path", &path)]);
+    options.app_root_redirect = Some(redirect);
 }
 
 pub(crate) fn translate_www_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
@@ -110,15 +105,11 @@ pub(crate) fn translate_cors(annotations: &Annotations<'_>, options: &mut Ingres
         if valid.is_empty() {
             return;
         }
-        item.put(
-            "origins",
-            Item::list(origin, valid.iter().map(|text| cors_origin_match(text, origin))),
-        );
+        let matches = valid.iter().map(|text| cors_origin_match(text, origin));
+        item.put("origins", Item::list(origin, matches));
         // Browsers reject credentials for the origin `*`.
-        item.set(
-            "credentials",
-            annotations.parse_bool("cors-allow-credentials") != Some(false),
-        );
+        let allows_credentials = annotations.parse_bool("cors-allow-credentials") != Some(false);
+        item.set("credentials", allows_credentials);
     }
     for (key, name, default) in [
         ("methods", "cors-allow-methods", Some(DEFAULT_CORS_METHODS)),

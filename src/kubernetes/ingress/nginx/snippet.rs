@@ -21,17 +21,10 @@ pub(crate) fn translate_snippet(
     };
     let is_routing = |directive: &&Directive| matches!(directive.words()[..], ["location" | "rewrite", ..]);
     let (routing, mut rest): (Vec<_>, Vec<_>) = directives.iter().partition(is_routing);
-    rest.retain(|directive| {
-        !directive
-            .words()
-            .first()
-            .is_some_and(|name| NO_OP_DIRECTIVES.contains(name))
-    });
+    rest.retain(|directive| !matches!(directive.words()[..], [name, ..] if NO_OP_DIRECTIVES.contains(&name)));
     let mut routes = options.snippet_routes.clone();
-    if routing
-        .iter()
-        .any(|directive| routes.add_directive(directive, scope).is_none())
-    {
+    let is_unsupported = |directive: &&Directive| routes.add_directive(directive, scope).is_none();
+    if routing.iter().any(is_unsupported) {
         return false;
     }
     // Each location of ingress-nginx has its own request headers, which replace those of the server.

@@ -36,14 +36,12 @@ pub(crate) fn translate_annotations(
     let is_similar = |key: &&String| SIMILAR_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
     let similar_keys = annotations.keys().filter(is_similar);
     for key in similar_keys.filter(|_| defaults.is_some()) {
-        options
-            .advisories
-            .push(format!("`{key}` is ignored, as in ingress-nginx"));
+        let advice = format!("`{key}` is ignored, as in ingress-nginx");
+        options.advisories.push(advice);
     }
     let is_empty = |name: &str| {
-        annotations
-            .get(&format!("{PREFIX}{name}"))
-            .is_some_and(|value| value.trim().is_empty())
+        let value = annotations.get(&format!("{PREFIX}{name}"));
+        value.is_some_and(|value| value.trim().is_empty())
     };
 
     let annotations = Annotations {
@@ -70,10 +68,8 @@ pub(crate) fn translate_annotations(
             continue;
         }
         if OBSOLETE_ANNOTATIONS.iter().any(|part| name.contains(part)) {
-            options.warn_unsupported(
-                &format!("{PREFIX}{name}"),
-                "current versions of ingress-nginx ignore it too",
-            );
+            let annotation = format!("{PREFIX}{name}");
+            options.warn_unsupported(&annotation, "current versions of ingress-nginx ignore it too");
         } else {
             options.advisories.push(format!(
                 "`{PREFIX}{name}` is not an annotation of ingress-nginx; it is ignored"
@@ -85,9 +81,8 @@ pub(crate) fn translate_annotations(
 impl Annotations<'_> {
     fn apply(&self, row: &AnnotationGroup, options: &mut IngressOptions) {
         let is_active = |value: &&str| {
-            !row.disabling_values
-                .iter()
-                .any(|off| off.eq_ignore_ascii_case(value))
+            let mut disabling_values = row.disabling_values.iter();
+            !disabling_values.any(|off| off.eq_ignore_ascii_case(value))
         };
         let enabled_names = row.names.iter().filter(|name| !self.is_switched_off(name));
         for (name, value) in enabled_names.filter_map(|name| Some((name, self.get(name).filter(is_active)?)))

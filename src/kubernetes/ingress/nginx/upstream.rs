@@ -29,9 +29,8 @@ pub(crate) fn translate_backend_protocol(annotations: &Annotations<'_>, options:
         )),
     }
     options.is_backend_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
-    let secret = annotations
-        .get("proxy-ssl-secret")
-        .map(|written| annotations.secret_name(written));
+    let secret = annotations.get("proxy-ssl-secret");
+    let secret = secret.map(|written| annotations.secret_name(written));
     options.proxy_tls = ProxyTls {
         server_name: annotations.get("proxy-ssl-name").map(str::to_owned),
         secret: secret.and_then(|secret| secret.map_err(|reason| options.fail_closed(&reason)).ok()),
@@ -56,12 +55,9 @@ pub(crate) fn translate_tls_passthrough(annotations: &Annotations<'_>, options: 
 /// Translates the `proxy-*-timeout` annotations. nginx's read timeout is the longest pause between two reads, before and within
 /// the response body.
 pub(crate) fn translate_timeouts(annotations: &Annotations<'_>, options: &mut IngressOptions) {
-    let [connect, read, send] = [
-        "proxy-connect-timeout",
-        "proxy-read-timeout",
-        "proxy-send-timeout",
-    ]
-    .map(|name| annotations.number(name, options).filter(|seconds| *seconds > 0));
+    let mut timeout = |name| annotations.number(name, options).filter(|seconds| *seconds > 0);
+    let (connect, read) = (timeout("proxy-connect-timeout"), timeout("proxy-read-timeout"));
+    let send = timeout("proxy-send-timeout");
     options.upstream_options.connect_timeout_secs = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
     // Weir has one timeout for both reading and sending, so its default must be at least the send timeout.
     let read = read.unwrap_or(READ_TIMEOUT_SECS.max(send.unwrap_or_default()));
@@ -76,9 +72,7 @@ pub(crate) fn translate_timeouts(annotations: &Annotations<'_>, options: &mut In
         ));
     }
     if send.is_some_and(|send| send != read) {
-        options.warn_unsupported(
-            &format!("{PREFIX}proxy-send-timeout"),
-            "the read timeout also applies to sending",
-        );
+        let annotation = format!("{PREFIX}proxy-send-timeout");
+        options.warn_unsupported(&annotation, "the read timeout also applies to sending");
     }
 }

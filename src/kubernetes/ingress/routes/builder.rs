@@ -53,9 +53,8 @@ impl<'o> Ingress<'o> {
         }
         self.add_redirects(&mut route.rules, path, &matched);
         if self.may_restrict_access() {
-            route
-                .rules
-                .extend(rule_rejecting_other_encodings(&path.label, &matched));
+            let guard_rule = rule_rejecting_other_encodings(&path.label, &matched);
+            route.rules.extend(guard_rule);
         }
         apply_services_and_annotations(&mut route);
         Ok((matched, route))
@@ -105,9 +104,8 @@ impl<'o> Ingress<'o> {
     }
 
     pub(crate) fn is_acme_challenge(&self, entry: &PathEntry<'_>, matched: &Path) -> bool {
-        matched.is_acme_challenge()
-            || (self.options.is_nginx_class
-                && entry.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
+        let has_acme_prefix = entry.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX));
+        matched.is_acme_challenge() || (self.options.is_nginx_class && has_acme_prefix)
     }
 
     pub(crate) fn build_action(

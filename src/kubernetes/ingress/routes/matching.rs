@@ -57,10 +57,8 @@ impl Ingress<'_> {
             let message = format!(
                 "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
             );
-            return Ok((
-                Path::StartsWith(normalize_path(prefix)?),
-                Some(unsupported(message)),
-            ));
+            let wider_match = Path::StartsWith(normalize_path(prefix)?);
+            return Ok((wider_match, Some(unsupported(message))));
         }
         let matched = match &*one.path_type {
             "Exact" => Path::Exact(normalize_path(&path)?),

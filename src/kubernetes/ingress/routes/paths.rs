@@ -78,9 +78,8 @@ impl Ingress<'_> {
                 return;
             };
             if let Some(owner) = host.shadowed_by(self, path) {
-                let subject = path.map_or("the default backend".to_owned(), |one| {
-                    format!("path `{}`", one.path)
-                });
+                let subject = path.map(|one| format!("path `{}`", one.path));
+                let subject = subject.as_deref().unwrap_or("the default backend");
                 let host_name = if host_name.is_empty() { "*" } else { host_name };
                 return shadowed.extend(backend.map(|_| {
                     format!("{subject} of host `{host_name}` is not served: as in ingress-nginx, Ingress `{owner}` takes precedence")
@@ -128,9 +127,7 @@ impl Ingress<'_> {
         });
         shadowed.chain(of_hosts).collect()
     }
-}
 
-impl Ingress<'_> {
     /// Warns if TLS passthrough on the path's host differs from ingress-nginx, or bypasses a rate limit.
     pub(crate) fn report_passthrough(&self, entry: &PathEntry<'_>, diagnostics: &mut Diagnostics) {
         let host = entry.host_name;

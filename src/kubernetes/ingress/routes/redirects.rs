@@ -16,23 +16,17 @@ impl Ingress<'_> {
             add_plain_http_matches(rules);
         }
         rules.extend(self.trailing_slash_redirect(entry));
-        if let Some(redirect) = entry
-            .host
-            .app_root_redirect
-            .filter(|_| entry.path.is_none_or(is_root_path))
-        {
+        let is_root = entry.path.is_none_or(is_root_path);
+        if let Some(redirect) = entry.host.app_root_redirect.filter(|_| is_root) {
             let root = Match {
                 path: Path::Exact("/".to_owned()),
                 // Passthrough connections are routed like a request for `/`.
                 is_plain_http: self.is_passthrough(entry),
                 ..Match::default()
             };
-            let redirect = Rule::new(
-                format!("{}-root", entry.label),
-                vec![root],
-                Action::redirect(redirect.clone()),
-            );
-            rules.insert(0, redirect);
+            let label = format!("{}-root", entry.label);
+            let action = Action::redirect(redirect.clone());
+            rules.insert(0, Rule::new(label, vec![root], action));
         }
     }
 
@@ -57,22 +51,15 @@ impl Ingress<'_> {
 
     /// Returns nginx's redirect from `/a` to the path `/a/`, unless the host also has the path `/a`.
     fn trailing_slash_redirect(&self, entry: &PathEntry<'_>) -> Option<Rule> {
-        let written = &entry
-            .path
-            .filter(|_| self.options.is_nginx_class && !entry.host.has_regex_paths)?
-            .path;
+        let applies = self.options.is_nginx_class && !entry.host.has_regex_paths;
+        let written = &entry.path.filter(|_| applies)?.path;
         let bare = written.strip_suffix('/');
         let bare = bare.filter(|bare| !bare.is_empty() && !entry.host.has_path(bare))?;
-        let item = section_of(
-            &self.origin,
-            &[("status", &301), ("path", &normalize_path(written).ok()?)],
-        );
+        let location = normalize_path(written).ok()?;
+        let item = section_of(&self.origin, &[("status", &301), ("path", &location)]);
         let matches = matches_for_all_encodings(&Path::Exact(normalize_path(bare).ok()?));
-        Some(Rule::new(
-            format!("{}-slash", entry.label),
-            matches,
-            Action::redirect(item),
-        ))
+        let label = format!("{}-slash", entry.label);
+        Some(Rule::new(label, matches, Action::redirect(item)))
     }
 
     /// Returns the extra host that `from-to-www-redirect` adds: `host` with `www.` added or removed.
@@ -80,10 +67,8 @@ impl Ingress<'_> {
         if !self.options.redirects_www || host.is_empty() || host.starts_with('*') {
             return None;
         }
-        Some(
-            host.strip_prefix("www.")
-                .map_or_else(|| format!("www.{host}"), str::to_owned),
-        )
+        let without_www = host.strip_prefix("www.");
+        Some(without_www.map_or_else(|| format!("www.{host}"), str::to_owned))
     }
 
     /// Returns the extra host of `from-to-www-redirect`, and the rule that redirects it to `host`.

@@ -92,15 +92,11 @@ fn brace_capture_references(target: &str) -> String {
             text.push(letter);
             continue;
         }
-        let mut number = String::new();
-        while let Some(digit) = letters.next_if(char::is_ascii_digit) {
-            number.push(digit);
+        let number: String = std::iter::from_fn(|| letters.next_if(char::is_ascii_digit)).collect();
+        match &*number {
+            "" => text.push_str("$$"),
+            _ => text.extend(["${", number.as_str(), "}"]),
         }
-        text.push_str(&if number.is_empty() {
-            "$$".to_owned()
-        } else {
-            format!("${{{number}}}")
-        });
     }
     text
 }

@@ -83,10 +83,8 @@ impl<'o> Ingress<'o> {
         let mut path = Item::section(&self.origin);
         if rewrite.target_path.contains('$') {
             path.set("regex", &pattern);
-            path.set(
-                "replacement",
-                to_regex_replacement(&rewrite.target_path, &pattern),
-            );
+            let replacement = to_regex_replacement(&rewrite.target_path, &pattern);
+            path.set("replacement", replacement);
         } else {
             path.set("path", &rewrite.target_path);
         }

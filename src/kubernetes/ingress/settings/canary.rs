@@ -37,11 +37,8 @@ impl Canary {
             if condition.selects_canary {
                 action.backends = vec![backend.clone()];
             }
-            Rule::new(
-                format!("{}-canary-{index}", main.label),
-                matches.collect(),
-                action,
-            )
+            let label = format!("{}-canary-{index}", main.label);
+            Rule::new(label, matches.collect(), action)
         };
         self.conditions.iter().enumerate().map(rule).collect()
     }

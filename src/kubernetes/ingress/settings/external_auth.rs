@@ -55,10 +55,8 @@ impl AuthService {
     /// Returns the host and path of the URL, for a request to `host`.
     pub(crate) fn url_host_and_path(&self, host: &str) -> (String, &str) {
         let path = text_at(&self.settings, "path").unwrap_or_default();
-        (
-            self.host.replace("$host", host),
-            path.split('?').next().unwrap_or(path),
-        )
+        let path = path.split('?').next().unwrap_or(path);
+        (self.host.replace("$host", host), path)
     }
 
     /// Returns the path of the sign-in page, if the page is on `host`.
@@ -94,15 +92,14 @@ impl AuthService {
         }
         let host = self.host.replace("$host", host);
         let Some(Hostname::Exact(host)) = Hostname::parse(&host).filter(|_| host.contains('.')) else {
-            return Err(unsupported(
-                "`auth-url` must name a Service or a fully qualified host",
-            ));
+            let message = "`auth-url` must name a Service or a fully qualified host";
+            return Err(unsupported(message));
         };
         // Certificate verification keeps the subrequest away from internal endpoints, such as a metadata service.
         if !self.is_https && !backends.allows_external_names {
-            return Err(unsupported(
-                "`auth-url` outside the cluster requires HTTPS, or `kubernetes.external_names: true`",
-            ));
+            let message =
+                "`auth-url` outside the cluster requires HTTPS, or `kubernetes.external_names: true`";
+            return Err(unsupported(message));
         }
         Ok(Upstream {
             service: Name::new(namespace, &*host),

@@ -49,17 +49,15 @@ impl HeaderChanges {
     pub(crate) fn nginx_forwarding_headers() -> Self {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
-        Self(vec![
+        let changes = [
             (
-                "X-Forwarded-Port".to_owned(),
+                "X-Forwarded-Port",
                 HeaderChange::SetUnlessTrusted(port.to_owned()),
             ),
-            (
-                "X-Forwarded-Scheme".to_owned(),
-                HeaderChange::Set(scheme.to_owned()),
-            ),
-            ("X-Scheme".to_owned(), HeaderChange::Set(scheme.to_owned())),
-        ])
+            ("X-Forwarded-Scheme", HeaderChange::Set(scheme.to_owned())),
+            ("X-Scheme", HeaderChange::Set(scheme.to_owned())),
+        ];
+        Self(changes.map(|(name, change)| (name.to_owned(), change)).into())
     }
 
     /// Sets a header, unless a snippet changes it.
@@ -78,10 +76,9 @@ impl HeaderChanges {
     /// Sets a header, or removes the client's header if `value` is unsupported. Does nothing if Weir already sets the header,
     /// or if `value` copies a client header.
     pub(crate) fn set_or_remove(&mut self, name: &str, value: &str) {
-        let is_own = BUILT_IN_HEADERS
-            .iter()
-            .any(|(existing, _)| existing.eq_ignore_ascii_case(name))
-            || self.is_changed(name);
+        let mut built_in = BUILT_IN_HEADERS.iter();
+        let is_own =
+            built_in.any(|(existing, _)| existing.eq_ignore_ascii_case(name)) || self.is_changed(name);
         if !is_own
             && !value.starts_with("$http_")
             && self.apply(name, HeaderChange::Set(value.to_owned())).is_none()

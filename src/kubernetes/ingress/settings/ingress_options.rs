@@ -132,9 +132,8 @@ impl IngressOptions {
     /// Returns the `rewrite-target` that applies to `path`.
     pub(crate) fn rewrite_target_for(&self, path: &IngressPath) -> Option<&str> {
         let written = if path.path.is_empty() { "/" } else { &path.path };
-        self.nginx_rewrite_target
-            .as_deref()
-            .filter(|target| *target != written)
+        let target = self.nginx_rewrite_target.as_deref();
+        target.filter(|target| *target != written)
     }
 
     /// Adds the protocol and the connection settings to an upstream, for requests to `host`.

@@ -31,13 +31,11 @@ impl ProxyTls {
             return Ok(tls);
         }
         if let Some(written) = &self.server_name {
-            let name = expand_variables(written, variables)
-                .replace("$host", host)
-                .replace("$http_host", host);
+            let name = expand_variables(written, variables);
+            let name = name.replace("$host", host).replace("$http_host", host);
             let Some(Hostname::Exact(name)) = Hostname::parse(&name) else {
-                return Err(unsupported(format!(
-                    "`proxy-ssl-name: {written}` is not a hostname"
-                )));
+                let message = format!("`proxy-ssl-name: {written}` is not a hostname");
+                return Err(unsupported(message));
             };
             tls.server_name = name;
         }
