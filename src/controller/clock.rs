@@ -17,8 +17,6 @@ pub(crate) fn now() -> Instant {
 /// Returns the wall-clock time as a Kubernetes `MicroTime`, with six decimal places. It is informational only.
 pub(crate) fn timestamp() -> String {
     let micros = i64::try_from(since_epoch().as_micros()).unwrap_or(i64::MAX);
-    format!(
-        "{:.6}",
-        Timestamp::from_microsecond(micros).unwrap_or(Timestamp::MAX)
-    )
+    let time = Timestamp::from_microsecond(micros).unwrap_or(Timestamp::MAX);
+    format!("{time:.6}")
 }

@@ -110,10 +110,9 @@ pub fn start_controller(
     };
     let metrics = Arc::new(ApiserverMetrics::default());
     let (state_sender, sync_state) = watch::channel(SyncState::default());
-    let resign = Arc::new(Notify::new());
-    let refresh = Arc::new(Notify::new());
+    let (release_lease, retranslate) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (stop, stopped) = oneshot::channel();
-    let (end, ended) = oneshot::channel();
+    let (end, thread_ended) = oneshot::channel();
     let thread = Controller {
         options,
         api,
@@ -121,8 +120,8 @@ pub fn start_controller(
         find_references: Box::new(references),
         metrics: Arc::clone(&metrics),
         sync_state: state_sender,
-        release_lease_signal: Arc::clone(&resign),
-        retranslate_signal: Arc::clone(&refresh),
+        release_lease_signal: Arc::clone(&release_lease),
+        retranslate_signal: Arc::clone(&retranslate),
     };
     let body = move || {
         let run = AssertUnwindSafe(|| runtime.block_on(thread.run(stopped)));
@@ -134,16 +133,15 @@ pub fn start_controller(
         runtime.shutdown_background();
         drop(end);
     };
-    std::thread::Builder::new()
-        .name("weir-apiserver".to_owned())
-        .spawn(body)?;
+    let thread_builder = std::thread::Builder::new().name("weir-apiserver".to_owned());
+    thread_builder.spawn(body)?;
     Ok(Handle {
         sync_state,
         metrics,
-        release_lease: resign,
-        retranslate: refresh,
+        release_lease,
+        retranslate,
         stop,
-        thread_ended: ended,
+        thread_ended,
     })
 }
 
@@ -172,8 +170,8 @@ impl Controller {
         });
         let watching = join_all(watchers.collect::<Vec<_>>());
         let (snapshot_sender, snapshots) = watch::channel(Arc::new(Snapshot::default()));
-        let (result_sender, results) = watch::channel(ReconcileResult::default());
-        let (fetches, fetch_queue) = mpsc::unbounded_channel();
+        let (result_sender, reconcile_results) = watch::channel(ReconcileResult::default());
+        let (fetch_requests, fetch_queue) = mpsc::unbounded_channel();
         let fetcher = Fetcher {
             api: self.api.clone(),
             timing,
@@ -182,7 +180,7 @@ impl Controller {
         };
         let loader = ReferenceLoader {
             find_references: self.find_references,
-            fetch_requests: fetches,
+            fetch_requests,
         };
         let publishing = publisher::publish_snapshots(
             (Store::new(sources), loader),
@@ -204,14 +202,8 @@ impl Controller {
         let mut lease = leader.map(|leader| {
             let lease_name = (namespace.as_str(), leader.lease_name.as_str());
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
-            Elector::new(
-                api,
-                lease_name,
-                leader.identity.clone(),
-                timing,
-                metrics,
-                until_sender,
-            )
+            let identity = leader.identity.clone();
+            Elector::new(api, lease_name, identity, timing, metrics, until_sender)
         });
 
         let electing = async {
@@ -224,18 +216,18 @@ impl Controller {
             }
             std::future::pending::<()>().await;
         };
-        let owned = ServiceOwnership {
+        let ownership = ServiceOwnership {
             namespace: namespace.clone(),
             owner_service_name: leader.map(|one| one.owner_service.clone()).unwrap_or_default(),
             labels: leader.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
         let writer = StatusWriter {
             api: self.api.clone(),
-            ownership: owned,
+            ownership,
             timing,
             metrics: Arc::clone(&self.metrics),
             snapshots,
-            reconcile_results: results,
+            reconcile_results,
             lease_until,
             history: WriteHistory::default(),
             reporting_instance: leader.map(|one| one.identity.clone()).unwrap_or_default(),

@@ -56,9 +56,8 @@ impl ObjectCache {
         let bytes = fs::read(&self.0)?;
         let end = memchr::memchr(b'\n', &bytes).ok_or(CacheError::UnknownFormat)?;
         let (head, body) = (&bytes[..end], &bytes[end + 1..]);
-        let checksum = head
-            .strip_prefix(FILE_HEADER_PREFIX.as_bytes())
-            .ok_or(CacheError::UnknownFormat)?;
+        let checksum = head.strip_prefix(FILE_HEADER_PREFIX.as_bytes());
+        let checksum = checksum.ok_or(CacheError::UnknownFormat)?;
         if checksum != checksum_of(body).as_bytes() {
             return Err(CacheError::ChecksumMismatch);
         }
@@ -66,10 +65,8 @@ impl ObjectCache {
         let mut objects = Objects::default();
         for kind in Kind::ALL {
             let of_kind = by_kind.remove(kind.resource().kind).unwrap_or_default();
-            for (name, object) in of_kind
-                .iter()
-                .filter_map(|object| normalize(kind, object.to_value()))
-            {
+            let values = of_kind.iter().map(Manifest::to_value);
+            for (name, object) in values.filter_map(|object| normalize(kind, object)) {
                 objects.insert(kind, name, object);
             }
         }
@@ -94,11 +91,8 @@ impl ObjectCache {
             _ => {}
         }
         // Creating a new file ensures that no symbolic link is followed.
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temp)?;
+        let mut options = OpenOptions::new();
+        let mut file = options.write(true).create_new(true).mode(0o600).open(&temp)?;
         file.write_all(head.as_bytes())?;
         file.write_all(&body)?;
         file.sync_all()?;

@@ -92,11 +92,10 @@ impl Watcher {
 
     /// Lists and watches until the event receiver is dropped.
     pub(crate) async fn run(mut self) {
+        let is_metadata_only = self.source.kind.is_loaded_only_if_referenced();
         while !self.events.is_closed() {
             let outcome = match self.resource_version.clone() {
-                None if self.source.kind.is_loaded_only_if_referenced() => {
-                    self.fetch_resource_version().await
-                }
+                None if is_metadata_only => self.fetch_resource_version().await,
                 None => self.list().await,
                 Some(version) => self.watch(&version).await,
             };
@@ -230,14 +229,13 @@ impl Watcher {
         let version = version
             .ok_or_else(|| RequestError::Malformed("watch event without a resourceVersion".to_owned()))?;
         let version = version.to_owned();
+        let kind = self.source.kind;
         if event.r#type != "BOOKMARK"
-            && let Some((name, object)) = normalize(self.source.kind, event.object)
+            && let Some((name, object)) = normalize(kind, event.object)
         {
             self.send_event(match event.r#type.as_str() {
                 "DELETED" => SourceEvent::Deleted(name),
-                _ if self.source.kind.is_loaded_only_if_referenced() => {
-                    SourceEvent::ReferencedObjectChanged(name)
-                }
+                _ if kind.is_loaded_only_if_referenced() => SourceEvent::ReferencedObjectChanged(name),
                 _ => SourceEvent::Applied(name, object),
             })
             .await;
@@ -268,10 +266,8 @@ impl Watcher {
         if !versions.any(|version| version.group_version == group_version) {
             return Ok(true);
         }
-        let list: ApiResourceList = self
-            .api
-            .call(build_get_request(&format!("/apis/{group_version}")))
-            .await?;
+        let request = build_get_request(&format!("/apis/{group_version}"));
+        let list: ApiResourceList = self.api.call(request).await?;
         Ok(list.resources.iter().all(|list| list.name != resource.plural))
     }
 
