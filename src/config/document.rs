@@ -360,9 +360,9 @@ impl Item {
                 }
             }
             ItemKind::List(items) if self.to_inline_yaml().is_none() => {
-                items
-                    .iter()
-                    .for_each(|item| item.write_list_element(&mut inner, indent + 2));
+                for item in items {
+                    item.write_list_element(&mut inner, indent + 2);
+                }
             }
             _ => {
                 let line = self.to_inline_yaml().unwrap_or_default();
@@ -424,9 +424,8 @@ fn format_scalar(text: &str) -> String {
     let harmless = |b: u8| b.is_ascii_alphanumeric() || b"_./+%-".contains(&b);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/' || c == '_');
     // A colon is harmless within a word, as in `http://a:80`.
-    let words = text
-        .split(':')
-        .all(|part| !part.is_empty() && part.bytes().all(harmless));
+    let is_plain_part = |part: &str| !part.is_empty() && part.bytes().all(harmless);
+    let words = text.split(':').all(is_plain_part);
     let is_word = !matches!(text.to_ascii_lowercase().as_str(), "null" | "" | "~");
     if begins && words && is_word {
         return text.to_owned();

@@ -92,19 +92,15 @@ impl Node {
 
     /// The error for a value that should be a mapping.
     pub(crate) fn not_mapping_error(&self) -> ConfigError {
-        ConfigError::new(
-            self.origin.clone(),
-            format!("expected a mapping, found {}", self.describe_kind()),
-            "add indented `KEY: VALUE` lines below it",
-        )
+        let problem = format!("expected a mapping, found {}", self.describe_kind());
+        let remedy = "add indented `KEY: VALUE` lines below it";
+        ConfigError::new(self.origin.clone(), problem, remedy)
     }
 
     /// Returns the location of this node for error messages, with `key` as its key path.
-    pub fn at(&self, key: KeyPath) -> Location {
-        Location {
-            origin: self.origin.clone(),
-            path: key,
-        }
+    pub fn at(&self, path: KeyPath) -> Location {
+        let origin = self.origin.clone();
+        Location { origin, path }
     }
 
     /// Returns whether this node is null or an empty list.

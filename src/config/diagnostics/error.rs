@@ -189,13 +189,13 @@ impl ErrorCollector {
         errors.sort_by(|a, b| a.0.origin.cmp(&b.0.origin));
         // A value that is read twice is reported once.
         errors.dedup_by(|a, b| a.0 == b.0);
-        let omitted = errors.len().saturating_sub(ERRORS_MAX);
+        let omitted_count = errors.len().saturating_sub(ERRORS_MAX);
         errors.truncate(ERRORS_MAX);
-        let (errors, paths): (Vec<_>, _) = errors.into_iter().unzip();
+        let (errors, error_key_paths): (Vec<_>, _) = errors.into_iter().unzip();
         (!errors.is_empty()).then_some(ConfigErrors {
             errors,
-            error_key_paths: paths,
-            omitted_count: omitted,
+            error_key_paths,
+            omitted_count,
         })
     }
 }
@@ -235,4 +235,10 @@ pub fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) ->
 /// Returns a "did you mean" remedy that suggests the result of [`closest_name`], or an empty string if no name is close.
 pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     closest_name(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
+}
+
+/// Returns the suggestion of [`did_you_mean`], or `fallback` if no name is close to `text`.
+pub(crate) fn did_you_mean_or(text: &str, names: &[&str], fallback: &str) -> String {
+    let closest = closest_name(text, names.iter().copied());
+    closest.map_or_else(|| fallback.to_owned(), |name| format!("did you mean `{name}`?"))
 }

@@ -49,21 +49,16 @@ impl Layer {
             return Err(invalid(&root.origin).into());
         };
         // Reject a file that is empty or has only the line `consumers:`, which is typical of a failed export.
-        if entries
-            .iter()
-            .all(|entry| &*entry.key == "consumers" && matches!(entry.node.value, Value::Null))
-        {
-            let error = ConfigError {
-                origin: Origin::File {
-                    file: name.into(),
-                    line: 0,
-                    column: 0,
-                },
-                key: String::new(),
-                problem: "the consumers file is empty".to_owned(),
-                remedy: "write `consumers: []` if there are no consumers".to_owned(),
+        let is_blank =
+            |entry: &MapEntry| &*entry.key == "consumers" && matches!(entry.node.value, Value::Null);
+        if entries.iter().all(is_blank) {
+            let origin = Origin::File {
+                file: name.into(),
+                line: 0,
+                column: 0,
             };
-            return Err(error.into());
+            let remedy = "write `consumers: []` if there are no consumers";
+            return Err(ConfigError::new(origin, "the consumers file is empty", remedy).into());
         }
         for entry in entries {
             match entry.node.value {

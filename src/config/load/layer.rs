@@ -139,9 +139,8 @@ impl Layer {
             let Some(entry) = node.get(name) else {
                 // A section created by flags has the origin of one of those flags, which is unrelated to this key.
                 let setting = key.split('[').next().unwrap_or(key).split('.');
-                let mut flags = super::arguments::arguments()
-                    .iter()
-                    .filter(|argument| argument.flag.is_some());
+                let arguments = super::arguments::arguments().iter();
+                let mut flags = arguments.filter(|argument| argument.flag.is_some());
                 let flag = flags.find(|argument| setting.clone().eq(argument.path.iter().copied()));
                 return match flag {
                     Some(flag) if !matches!(node.origin, Origin::File { .. }) => flag.origin(),
@@ -169,11 +168,8 @@ impl Layer {
             if let (Some(upper), Some(under)) = (self.root.get(key), lower.root.get(key))
                 && !under.node.is_empty_list()
             {
-                self.errors.push(ConfigError::new(
-                    upper.node.origin.clone(),
-                    format!("cannot be combined with `{key}` of {}", under.key_origin),
-                    "remove one of them",
-                ));
+                let problem = format!("cannot be combined with `{key}` of {}", under.key_origin);
+                self.refuse(upper.node.origin.clone(), &problem, "remove one of them");
             }
         }
         if let (Some(upper), Some(under)) = (self.root.get("listen"), lower.root.get("listen"))

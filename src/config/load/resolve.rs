@@ -53,9 +53,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     limits.rules.extend(ratelimit.rules().map(Into::into));
     let snapshot_at = root.locate("limits").child("snapshot");
     snapshot::check_snapshot_restorable(&snapshot_at, &limits, &sync, &report);
-    let consumers_file = root
-        .value("consumers_file", parse_file_path)
-        .map(|found| found.value);
+    let consumers_file = root.optional_value("consumers_file", parse_file_path);
     let (proxy, address_header) = proxy::read(&mut root, surroundings);
     let access_log = access_log::read(&mut root);
     let tracing = tracing::read(&mut root);

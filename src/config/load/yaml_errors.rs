@@ -15,25 +15,16 @@ pub(crate) fn problem_and_remedy(error: &ScanError, text: &str) -> (String, &'st
     let (line, above) = lines
         .split_last()
         .map_or(("", &[][..]), |(line, above)| (line, above));
+    let kind = error.kind();
     let problem = match safe_excerpt(&Line::new(line), above) {
-        Some(excerpt) => format!(
-            "invalid YAML: {} (in `{}`)",
-            error.kind(),
-            sanitize_for_message(&excerpt)
-        ),
-        None => format!("invalid YAML: {}", error.kind()),
+        Some(excerpt) => format!("invalid YAML: {kind} (in `{}`)", sanitize_for_message(&excerpt)),
+        None => format!("invalid YAML: {kind}"),
     };
     // The parser may notice a missing separator only on the next line.
-    if above
-        .last()
-        .into_iter()
-        .chain([&line])
-        .any(|line| line.contains('\u{a0}'))
-    {
-        return (
-            problem,
-            "replace the no-break spaces (U+00A0) with ordinary spaces",
-        );
+    let mut nearby_lines = above.last().into_iter().chain([&line]);
+    if nearby_lines.any(|line| line.contains('\u{a0}')) {
+        let remedy = "replace the no-break spaces (U+00A0) with ordinary spaces";
+        return (problem, remedy);
     }
     (problem, remedy(error, line))
 }

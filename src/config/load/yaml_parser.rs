@@ -36,11 +36,9 @@ pub(crate) const FILE_SIZE_LIMITS: Bounds = Bounds {
 pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
-        return Err(ConfigError::new(
-            second.start_origin.clone(),
-            "multiple YAML documents are not supported",
-            "use one document per file",
-        ));
+        let problem = "multiple YAML documents are not supported";
+        let remedy = "use one document per file";
+        return Err(ConfigError::new(second.start_origin.clone(), problem, remedy));
     }
     let first = documents.into_iter().next();
     Ok(first.map_or_else(|| Node::map(Origin::Nowhere), |document| document.root))
@@ -239,11 +237,8 @@ impl TreeBuilder {
             (Value::Map(_), None) => match node.value {
                 Value::Scalar(key) => open.pending_key = Some((key, node.origin)),
                 _ => {
-                    return Err(ConfigError::new(
-                        node.origin.clone(),
-                        format!("expected a string as key, found {}", node.describe_kind()),
-                        "use `name: value`",
-                    ));
+                    let problem = format!("expected a string as key, found {}", node.describe_kind());
+                    return Err(ConfigError::new(node.origin, problem, "use `name: value`"));
                 }
             },
             (Value::Null | Value::Scalar(_), _) => {}
@@ -253,22 +248,16 @@ impl TreeBuilder {
 
     fn expand_alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
         let Some(node) = self.anchors.get(&anchor) else {
-            return Err(ConfigError::new(
-                origin,
-                "recursive YAML alias",
-                "replace the alias with a value",
-            ));
+            let remedy = "replace the alias with a value";
+            return Err(ConfigError::new(origin, "recursive YAML alias", remedy));
         };
         self.attach_to_parent(node.clone())
     }
 
     fn reject_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
         if tagged {
-            return Err(ConfigError::new(
-                origin.clone(),
-                "YAML tags are not supported",
-                "remove the tag",
-            ));
+            let problem = "YAML tags are not supported";
+            return Err(ConfigError::new(origin.clone(), problem, "remove the tag"));
         }
         Ok(())
     }
@@ -283,10 +272,7 @@ impl TreeBuilder {
     }
 
     fn origin(&self, line: usize, column: usize) -> Origin {
-        Origin::File {
-            file: self.file_name.clone(),
-            line,
-            column,
-        }
+        let file = self.file_name.clone();
+        Origin::File { file, line, column }
     }
 }

@@ -97,18 +97,14 @@ impl Config {
             .chain(self.secret_files.iter().cloned())
             .collect()
     }
-}
 
-impl Config {
     /// Returns the name of the header in which trusted proxies send the client's address.
     #[must_use]
     pub fn client_ip_header(&self) -> &str {
         let single = self.downstream.client_ip_header.as_ref();
         single.map_or(self.proxy.client_ip_header.name(), HeaderName::as_str)
     }
-}
 
-impl Config {
     /// Returns the rules for the limiter. These are the configured rules, plus one hidden rule per supported period if the rate
     /// limit service is enabled. The hidden rules count the descriptors whose limit is supplied in the request.
     #[doc(hidden)]
@@ -117,9 +113,8 @@ impl Config {
         let has_service = self.ratelimit.listen.is_some() || self.ratelimit.insecure;
         let periods = Self::REQUEST_LIMIT_PERIODS;
         let hidden = periods.into_iter().filter(|_| has_service).map(|period| {
-            let window = format!("{}/{period}", u32::MAX)
-                .parse()
-                .expect("the window is valid");
+            let text = format!("{}/{period}", u32::MAX);
+            let window = text.parse().expect("the window is valid");
             let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
             rule.count_by = CountBy::Descriptor;
             // These rules cannot use bounded mode, which must divide the limit among the nodes before any request has supplied
@@ -133,17 +128,13 @@ impl Config {
         let configured = self.limits.rules.iter().map(|it| it.rule.clone());
         configured.chain(hidden).collect()
     }
-}
 
-impl Config {
     /// Returns the rule or tier called `name`.
     #[must_use]
     pub fn rule(&self, name: &str) -> Option<&RuleDefinition> {
         self.limits.rules.iter().find(|rule| rule.name == name)
     }
-}
 
-impl Config {
     /// Returns whether any rule starts in bounded mode.
     #[must_use]
     pub fn has_bounded_rules(&self) -> bool {

@@ -50,9 +50,8 @@ impl CounterNames {
     /// Returns the name of the group that `upstream` belongs to. All upstreams in a group share their rate limit rules.
     #[must_use]
     pub fn upstream_rule_group<'n>(&'n self, upstream: &'n str) -> &'n str {
-        self.upstreams
-            .get(upstream)
-            .map_or(upstream, |names| &names.rule_group)
+        let names = self.upstreams.get(upstream);
+        names.map_or(upstream, |names| &names.rule_group)
     }
 
     pub(crate) fn extend(&mut self, other: Self) {

@@ -131,13 +131,8 @@ impl ListenerConfig {
 
 impl TlsConfig {
     fn to_json(&self) -> Value {
-        let certificate = |one: &CertificateConfig| {
-            json!({
-                "cert": one.cert,
-                "key": one.key,
-                "hosts": one.hosts,
-            })
-        };
+        let certificate =
+            |one: &CertificateConfig| json!({"cert": one.cert, "key": one.key, "hosts": one.hosts});
         let auth = self.client_auth.as_ref();
         json!({
             "certificates": self.certificates.iter().map(certificate).collect::<Value>(),

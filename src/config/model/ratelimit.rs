@@ -105,11 +105,8 @@ impl RatelimitConfig {
     /// The rules of all descriptors, in the order of the file.
     pub(crate) fn rules(&self) -> impl Iterator<Item = Rule> {
         let mut rules = Vec::new();
-        for domain in &self.domains {
-            domain
-                .descriptors
-                .iter()
-                .for_each(|one| one.add_rules(&mut rules));
+        for descriptor in self.domains.iter().flat_map(|domain| &domain.descriptors) {
+            descriptor.add_rules(&mut rules);
         }
         rules.into_iter()
     }

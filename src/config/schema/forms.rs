@@ -47,11 +47,9 @@ impl TextFormat {
         Self { examples, ..self }
     }
 
-    const fn invalid_examples(self, invalid: &'static [&'static str]) -> Self {
-        Self {
-            invalid_examples: invalid,
-            ..self
-        }
+    const fn invalid_examples(mut self, invalid_examples: &'static [&'static str]) -> Self {
+        self.invalid_examples = invalid_examples;
+        self
     }
 
     const fn redaction(self, redaction: Redaction) -> Self {

@@ -3,7 +3,7 @@
 //! A section records each error in the [`ErrorCollector`] and continues, so that one pass finds all errors.
 
 use super::setting::Setting;
-use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean_or};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::find_key_synonym;
 use crate::text::scalars::{BadValue, sanitize_for_message};
@@ -59,24 +59,24 @@ impl<'a> Section<'a> {
                 &[]
             }
         };
-        let section = Self {
-            errors: report,
-            at,
-            entries,
-            known_keys: Vec::new(),
-        };
+        let section = Self::new(report, at, entries);
         section.report_duplicate_keys();
         section
     }
 
-    /// Returns an empty section at the location of `key`.
-    pub(crate) fn empty_section(&self, key: &str) -> Section<'a> {
-        Section {
-            errors: self.errors,
-            at: self.locate(key),
-            entries: &[],
+    /// Creates a section of which no key has been read yet.
+    fn new(errors: &'a ErrorCollector, at: Location, entries: &'a [MapEntry]) -> Self {
+        Self {
+            errors,
+            at,
+            entries,
             known_keys: Vec::new(),
         }
+    }
+
+    /// Returns an empty section at the location of `key`.
+    pub(crate) fn empty_section(&self, key: &str) -> Section<'a> {
+        Self::new(self.errors, self.locate(key), &[])
     }
 
     /// Returns the section under `key`, or an empty one if the key is absent.
@@ -84,15 +84,10 @@ impl<'a> Section<'a> {
         let path = self.key_path(key);
         match self.read_node(key) {
             Some(node) => Section::open(node, path, self.errors),
-            None => Section {
-                errors: self.errors,
-                at: Location {
-                    origin: Origin::Nowhere,
-                    path,
-                },
-                entries: &[],
-                known_keys: Vec::new(),
-            },
+            None => {
+                let origin = Origin::Nowhere;
+                Self::new(self.errors, Location { origin, path }, &[])
+            }
         }
     }
 
@@ -288,13 +283,11 @@ impl<'a> Section<'a> {
                 origin: entry.key_origin.clone(),
                 path: self.key_path(&entry.key),
             };
-            let mut remedy = match find_key_synonym(&entry.key, &self.known_keys) {
+            let valid_keys = format!("valid keys are {}", self.known_keys.join(", "));
+            let remedy = match find_key_synonym(&entry.key, &self.known_keys) {
                 Some(key) => format!("did you mean `{key}`?"),
-                None => did_you_mean(&entry.key, self.known_keys.iter().copied()),
+                None => did_you_mean_or(&entry.key, &self.known_keys, &valid_keys),
             };
-            if remedy.is_empty() {
-                remedy = format!("valid keys are {}", self.known_keys.join(", "));
-            }
             let problem = format!("unknown key `{}`", sanitize_for_message(&entry.key));
             self.errors.error(&at, problem, remedy);
         }

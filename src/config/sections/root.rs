@@ -74,9 +74,8 @@ pub(crate) static ROOT: Settings = section(
         key("routes", ObjectList(&ROUTE))
             .doc("Routes. If omitted, all requests go to the only upstream.")
             .to_json(|config| {
-                config
-                    .routes
-                    .iter()
+                let routes = config.routes.iter();
+                routes
                     .map(|route| config.extensions.route_to_json(route))
                     .collect()
             }),

@@ -11,6 +11,7 @@ use super::names::{NameRegistry, read_unique_name};
 use super::routes;
 use super::routes::reader::RouteDefaults;
 use super::routes::settings::{IDLE_TIMEOUT, RESPOND_WITH_QUOTA_USAGE};
+use super::rules::reachability::check_reachable;
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, extend_default_timeouts};
@@ -105,11 +106,12 @@ pub(crate) fn read(
         .flat_map(|section| rule::read(section, &mut names, modes, report))
         .collect();
     names.add_selector_refs(global.exempt.iter().chain(&global.deny));
-    rules::reachability::check_reachable(
+    let has_check_api = root.is_section("ratelimit");
+    check_reachable(
         &rules,
         (&routes, &names.extensions),
         &global,
-        root.is_section("ratelimit"),
+        has_check_api,
         report,
     );
     routes::conflicts::report_ambiguous_routes(&routes, &at, |name| names.route_locations.get(name), report);
@@ -137,9 +139,8 @@ pub(super) fn read_upstream(
 ) -> Option<UpstreamConfig> {
     let name = read_unique_name(&mut section, &mut names.upstream_locations, report);
     let timeouts = UpstreamTimeouts::read(&mut section);
-    names
-        .upstream_timeouts
-        .extend(name.clone().map(|name| (name, timeouts)));
+    let named_timeouts = name.clone().map(|name| (name, timeouts));
+    names.upstream_timeouts.extend(named_timeouts);
     super::upstreams::upstream::read_upstream(section, name, timeouts, surroundings, report)
 }
 
@@ -157,23 +158,15 @@ pub(super) fn read_route(
     if section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA_USAGE) {
         names.extensions.quota_routes.extend(name.clone());
         let respond = section.section("respond");
-        for key in ["status", "body", "content_type"]
-            .into_iter()
-            .filter(|key| respond.has(key))
-        {
+        let response_keys = ["status", "body", "content_type"];
+        for key in response_keys.into_iter().filter(|key| respond.has(key)) {
             respond.reject(key, "cannot be combined with `quota`", "remove it");
         }
     }
     let idle = section.read_optional(&IDLE_TIMEOUT);
     let llm = LlmConfig::read(&mut section, &mut names.upstream_refs, report);
-    let route = routes::reader::read_route(
-        section,
-        name,
-        common,
-        llm.as_ref(),
-        &mut names.upstream_refs,
-        report,
-    );
+    let upstreams = &mut names.upstream_refs;
+    let route = routes::reader::read_route(section, name, common, llm.as_ref(), upstreams, report);
     let mut route = RouteConfig {
         listeners,
         auth,

@@ -166,10 +166,8 @@ pub(crate) fn bool_to_on_off(text: &str) -> &str {
 
 /// Reads `ADDRESS:PORT`, or `:PORT` for all IPv4 addresses. Port 0 lets the system choose.
 pub(crate) fn parse_socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
-    if let Some(address) = text
-        .strip_prefix(':')
-        .and_then(|port| format!("0.0.0.0:{port}").parse().ok())
-    {
+    let bare_port = text.strip_prefix(':');
+    if let Some(address) = bare_port.and_then(|port| format!("0.0.0.0:{port}").parse().ok()) {
         return Ok(address);
     }
     let remedy = "use ADDRESS:PORT, such as `127.0.0.1:8000` or `[::1]:8000`";

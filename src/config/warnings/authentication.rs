@@ -31,20 +31,14 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 let issuer_name = &issuer.name;
                 let problem =
                     format!("`{issuer_name}` signs tokens for all of its customers, and all are accepted");
-                warnings.add(
-                    &format!("consumers[{index}].tokens[{position}]"),
-                    problem,
-                    "set `audience` or `claims`",
-                );
+                let key = format!("consumers[{index}].tokens[{position}]");
+                warnings.add(&key, problem, "set `audience` or `claims`");
             }
         }
     }
     let ignores_tokens = |route: &RouteConfig| {
-        !accepts_jwt(route)
-            && route
-                .auth
-                .as_ref()
-                .is_some_and(|auth| auth.tokens != TokenPolicy::default())
+        let auth = route.auth.as_ref();
+        !accepts_jwt(route) && auth.is_some_and(|auth| auth.tokens != TokenPolicy::default())
     };
     if let Some(index) = config.routes.iter().position(ignores_tokens) {
         let problem = "`auth.tokens` has no effect, because `auth.from` has no JWT location";
@@ -65,13 +59,8 @@ fn check_auth_is_used(config: &Config, warnings: &mut Warnings<'_>) {
         let problem = "no route checks these credentials, so all routes are public";
         return warnings.add("consumers", problem, "set `auth` in `all_routes` or on a route");
     }
-    let sources = || {
-        config
-            .routes
-            .iter()
-            .flat_map(|route| &route.auth)
-            .flat_map(|auth| &auth.from)
-    };
+    let auth_configs = || config.routes.iter().flat_map(|route| &route.auth);
+    let sources = || auth_configs().flat_map(|auth| &auth.from);
     let credentials = || config.consumers.iter().flat_map(|consumer| &consumer.credentials);
     let is_key = |credential: &Credential| credential.kind == CredentialKind::Key;
     if !credentials().all(is_key) && !sources().any(|source| *source == CredentialSource::Basic) {
@@ -82,20 +71,14 @@ fn check_auth_is_used(config: &Config, warnings: &mut Warnings<'_>) {
         && sources().all(|source| matches!(source, CredentialSource::Token(_) | CredentialSource::Basic))
     {
         let problem = "API keys are configured, but no route accepts them";
-        warnings.add(
-            "consumers",
-            problem,
-            "add `header:x-api-key` or `bearer` to `auth.from`",
-        );
+        let remedy = "add `header:x-api-key` or `bearer` to `auth.from`";
+        warnings.add("consumers", problem, remedy);
     }
     match config.routes.iter().position(accepts_jwt) {
         None if has_issuers => {
             let problem = "JWT issuers are configured, but no route accepts JWTs";
-            warnings.add(
-                "consumers",
-                problem,
-                "add `jwt` to `auth.from`; `auth: on` and `bearer` check API keys",
-            );
+            let remedy = "add `jwt` to `auth.from`; `auth: on` and `bearer` check API keys";
+            warnings.add("consumers", problem, remedy);
         }
         Some(index) if !has_issuers => {
             let problem = "every JWT is rejected, because no consumer has an issuer";

@@ -28,12 +28,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: &mut Warnings<'_>) {
-    if let Some(rule) = config
-        .limits
-        .rules
-        .iter()
-        .find(|rule| applies_to(&rule.scope, route))
-    {
+    let mut rules = config.limits.rules.iter();
+    if let Some(rule) = rules.find(|rule| applies_to(&rule.scope, route)) {
         let rule_name = &rule.name;
         let problem = format!("rule `{rule_name}` does not apply to TLS passthrough connections");
         warnings.add(key, problem, "terminate TLS to limit their requests");

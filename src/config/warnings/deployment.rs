@@ -33,23 +33,16 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             .any(|window| window.period.nominal() >= MONTH)
     });
     if let Some((index, rule)) = monthly {
-        warnings.add(
-            &format!("rules[{index}]"),
-            format!(
-                "the quota of rule `{}` resets when all nodes restart together",
-                sanitize_for_message(&rule.name)
-            ),
-            "set `limits.snapshot.path` (--snapshot) to persist it",
-        );
+        let name = sanitize_for_message(&rule.name);
+        let problem = format!("the quota of rule `{name}` resets when all nodes restart together");
+        let remedy = "set `limits.snapshot.path` (--snapshot) to persist it";
+        warnings.add(&format!("rules[{index}]"), problem, remedy);
     }
     let kubernetes = &config.kubernetes;
     if kubernetes.take_over.iter().any(|name| name == "nginx") && kubernetes.nginx_config_map.is_none() {
         let problem = "the controller's global access rules are lost unless its ConfigMap is `ingress-nginx/ingress-nginx-controller`";
-        warnings.add(
-            "kubernetes.take_over",
-            problem,
-            "set `kubernetes.nginx_config_map`",
-        );
+        let remedy = "set `kubernetes.nginx_config_map`";
+        warnings.add("kubernetes.take_over", problem, remedy);
     }
 }
 
@@ -69,12 +62,8 @@ fn check_client_identity(config: &Config, warnings: &mut Warnings<'_>) {
             );
         }
         let by_certificate = !is_tier && rule.count_by.key_parts().contains(&KeyPart::ClientCert);
-        if !has_certificates
-            && (by_certificate
-                || rule
-                    .selectors()
-                    .any(|it| matches!(it, RuleSelector::ClientCert(_))))
-        {
+        let is_certificate = |it: &RuleSelector| matches!(it, RuleSelector::ClientCert(_));
+        if !has_certificates && (by_certificate || rule.selectors().any(is_certificate)) {
             warnings.add(
                 &format!("rules[{index}]"),
                 "`client_cert` is always missing, because no listener verifies client certificates",

@@ -30,11 +30,8 @@ fn warn_about_empty_values(node: &Node, values: ValueType, path: &str, warnings:
                 let separator = if path.is_empty() { "" } else { "." };
                 let path = [path, separator, &sanitize_for_message(&entry.key)].concat();
                 if matches!(entry.node.value, Value::Null) {
-                    warnings.add(
-                        &path,
-                        "has no value and is ignored",
-                        "set a value, or remove the key",
-                    );
+                    let remedy = "set a value, or remove the key";
+                    warnings.add(&path, "has no value and is ignored", remedy);
                 } else if !entry.node.is_empty() {
                     warn_about_empty_values(&entry.node, values, &path, warnings);
                 } else if let Some(effect) = empty_list_effect(&path, node) {

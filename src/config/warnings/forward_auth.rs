@@ -52,11 +52,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         }
     }
     for (index, route) in &routes {
-        if config
-            .extensions
-            .llm(route)
-            .is_some_and(|llm| !llm.upstreams_by_model.is_empty())
-        {
+        let llm = config.extensions.llm(route);
+        if llm.is_some_and(|llm| !llm.upstreams_by_model.is_empty()) {
             let problem = "forward auth cannot apply `llm.models`, and rejects every request: it does not see request bodies";
             warnings.add(&format!("routes[{index}].llm"), problem, UNENFORCED_LIMIT_REMEDY);
         }
@@ -77,10 +74,6 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 fn counts_only_auth_failures(rule: &RuleDefinition) -> bool {
     let others = (200..600).filter(|status| ![401, 403].contains(status));
     let mut others = others.filter_map(|status| StatusCode::from_u16(status).ok());
-    others.all(|status| {
-        rule.options
-            .hits
-            .by_response(rule.hits, status, &HeaderMap::new())
-            == 0
-    })
+    let cost_sources = &rule.options.hits;
+    others.all(|status| cost_sources.by_response(rule.hits, status, &HeaderMap::new()) == 0)
 }

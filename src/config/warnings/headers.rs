@@ -65,11 +65,8 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
         let hashes = |name: &HeaderName| balance.contains(&format!("header:{name}"));
         if sources.sets_consumer_headers && CONSUMER_HEADERS.iter().any(hashes) {
             let problem = "consumer headers are set after load balancing";
-            warnings.add(
-                &format!("upstreams[{index}].balance"),
-                problem,
-                "use `hash:consumer`",
-            );
+            let key = format!("upstreams[{index}].balance");
+            warnings.add(&key, problem, "use `hash:consumer`");
         }
     }
 }
@@ -141,11 +138,8 @@ impl<'c> HeaderSources<'c> {
 
     /// Whether `name` is the header of the request ID, or of a route's correlation ID.
     fn is_request_id(&self, name: &HeaderName) -> bool {
-        let mut ids = self
-            .config
-            .routes
-            .iter()
-            .filter_map(|route| route.terms.correlation_id.as_ref());
+        let routes = self.config.routes.iter();
+        let mut ids = routes.filter_map(|route| route.terms.correlation_id.as_ref());
         name == "x-request-id" || ids.any(|id| id.header == name)
     }
 

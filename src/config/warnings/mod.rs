@@ -50,11 +50,8 @@ impl Config {
         rules::check(self, &mut warnings);
         forward_auth::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
-        if let Some(size) = self
-            .proxy
-            .memory_bytes_max
-            .and_then(|budget| self.recommended_size_if_oversized(budget))
-        {
+        let budget = self.proxy.memory_bytes_max;
+        if let Some(size) = budget.and_then(|budget| self.recommended_size_if_oversized(budget)) {
             warnings.add(
                 "limits.max_keys",
                 "a full counter table does not fit `proxy.memory_bytes_max`",
@@ -81,14 +78,10 @@ impl Config {
             let keys = key_expiry_times(consumer, &self.extensions.key_expiries).enumerate();
             for (position, expires) in keys {
                 if let Some(expires) = expires.filter(|expires| *expires <= now) {
-                    warnings.add(
-                        &format!("consumers[{index}].keys[{position}].expires"),
-                        format!(
-                            "this key of `{}` expired at {expires}",
-                            sanitize_for_message(&consumer.name)
-                        ),
-                        "remove the key, or set a later time",
-                    );
+                    let key = format!("consumers[{index}].keys[{position}].expires");
+                    let name = sanitize_for_message(&consumer.name);
+                    let problem = format!("this key of `{name}` expired at {expires}");
+                    warnings.add(&key, problem, "remove the key, or set a later time");
                 }
             }
         }

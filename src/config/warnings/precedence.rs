@@ -32,11 +32,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 "the access rules of route `{}` are bypassed: route `{}` has none, and takes its requests by `priority`",
                 route.name, other.name
             );
-            warnings.add(
-                &format!("routes[{index}]"),
-                problem,
-                "give this route the higher `priority`",
-            );
+            let remedy = "give this route the higher `priority`";
+            warnings.add(&format!("routes[{index}]"), problem, remedy);
         }
     }
 }

@@ -29,11 +29,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 let problem = format!(
                     "allowing `{network}` has no effect, because `deny` covers it and takes precedence"
                 );
-                warnings.add(
-                    &key,
-                    problem,
-                    "remove the `deny` entry: `allow` already rejects all other addresses",
-                );
+                let remedy = "remove the `deny` entry: `allow` already rejects all other addresses";
+                warnings.add(&key, problem, remedy);
             }
         }
         if needs_https(route) && !can_receive_https(config, route) {
@@ -60,11 +57,8 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
             if let Some(syntax) = describe_pattern_syntax(path) {
                 let shown = sanitize_for_message(path);
                 let problem = format!("path `{shown}` is compared literally: {syntax}");
-                warnings.add(
-                    key,
-                    problem,
-                    "use `path_prefix` for everything below a path, or `path_regex`",
-                );
+                let remedy = "use `path_prefix` for everything below a path, or `path_regex`";
+                warnings.add(key, problem, remedy);
             }
         }
         PathMatch::Regex(pattern) if is_glob(pattern.as_str()) => {

@@ -91,9 +91,7 @@ impl SecretSources<'_> {
 
 /// Removes the byte order mark and the final line breaks that editors and `echo` add.
 fn decode_secret_text(name: &str, bytes: &[u8]) -> Result<String, String> {
-    let text = std::str::from_utf8(bytes)
-        .ok()
-        .filter(|text| !text.contains('\0'));
+    let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| format!("{name} is not UTF-8 text"))?;
     let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
     if text.trim().is_empty() {
@@ -204,8 +202,8 @@ impl SettingContext {
         form.filter(|_| self.reference_mode != SecretReferenceMode::Literal)
     }
 
-    fn child(self, values: ValueType, key: Option<&'static Key>) -> Self {
-        let references = match (self.reference_mode, key) {
+    fn child(self, value_type: ValueType, key: Option<&'static Key>) -> Self {
+        let reference_mode = match (self.reference_mode, key) {
             (SecretReferenceMode::Literal | SecretReferenceMode::ForwardedUpstream, _) | (_, None) => {
                 self.reference_mode
             }
@@ -213,9 +211,9 @@ impl SettingContext {
             (_, Some(key)) => key.secret_reference_mode,
         };
         Self {
-            value_type: values,
+            value_type,
             name: key.map_or(self.name, |key| key.name),
-            reference_mode: references,
+            reference_mode,
         }
     }
 }
@@ -282,12 +280,8 @@ impl SecretExpander<'_> {
             return;
         };
         if setting.reference_mode == SecretReferenceMode::ForwardedUpstream && self.is_literal_text(text) {
-            let warning = self.diagnostic(
-                &node.origin,
-                "`${…}` is sent literally, because the variable is not set",
-                "set it, or write `$${` for a literal `${`",
-            );
-            return self.warnings.push(warning);
+            let problem = "`${…}` is sent literally, because the variable is not set";
+            return self.warn(&node.origin, problem, "set it, or write `$${` for a literal `${`");
         }
         let is_whole = REFERENCE_REGEX
             .captures(text)
@@ -300,13 +294,11 @@ impl SecretExpander<'_> {
         match expanded {
             Ok(value) => node.value = value,
             Err(BadValue { problem, .. }) if (self.is_unused_setting)(&self.path) => {
-                let warning = self.diagnostic(&node.origin, format!("not validated: {problem}"), "");
-                self.warnings.push(warning);
+                self.warn(&node.origin, &format!("not validated: {problem}"), "");
                 node.value = Value::Scalar(secret_placeholder(form, text).into());
             }
             Err(BadValue { problem, remedy }) => {
-                let error = self.diagnostic(&node.origin, problem, remedy);
-                self.errors.push(error);
+                self.errors.push(self.diagnostic(&node.origin, &problem, &remedy));
             }
         }
     }
@@ -318,12 +310,8 @@ impl SecretExpander<'_> {
     /// - All references have the form `${NAME}`.
     /// - At least one of the referenced variables is unset.
     fn is_literal_text(&self, text: &str) -> bool {
-        let name = self
-            .path
-            .rsplit('.')
-            .next()
-            .unwrap_or_default()
-            .to_ascii_lowercase();
+        let last_key = self.path.rsplit('.').next().unwrap_or_default();
+        let name = last_key.to_ascii_lowercase();
         let is_unset = |found: Captures<'_>| {
             found.name("escape").is_none() && (self.sources.env_lookup)(&found["bare"]).is_none()
         };
@@ -345,11 +333,9 @@ impl SecretExpander<'_> {
         let captures = REFERENCE_REGEX.captures(reference);
         let secret = self.resolve_reference(&captures.expect("the caller matched it"))?;
         if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
+            let shown = sanitize_for_message(reference);
             return fail(
-                format!(
-                    "the value of `{}` is not a secret",
-                    sanitize_for_message(reference)
-                ),
+                format!("the value of `{shown}` is not a secret"),
                 "a reference can hold PEM, a query or a header value; write file paths, addresses and names \
                  directly",
             );
@@ -398,12 +384,8 @@ impl SecretExpander<'_> {
             && done == 0
             && PLACEHOLDER_REGEX.is_match(hidden.trim_start_matches('='));
         if has_other_syntax || SHELL_VARIABLE_REGEX.is_match(&hidden[done..]) {
-            let warning = self.diagnostic(
-                origin,
-                "the value resembles a variable, but is used literally",
-                "use `${env:NAME}` to read a variable",
-            );
-            self.warnings.push(warning);
+            let problem = "the value resembles a variable, but is used literally";
+            self.warn(origin, problem, "use `${env:NAME}` to read a variable");
         }
         Ok(Value::Scalar(expanded.into()))
     }
@@ -438,25 +420,20 @@ impl SecretExpander<'_> {
     }
 
     fn warn_not_secret(&mut self, origin: &Origin) {
-        let warning = self.diagnostic(
-            origin,
-            "`${…}` is used literally, because only secrets are read from variables and files",
-            "write the value directly, or render the file with a tool such as `envsubst`",
-        );
-        self.warnings.push(warning);
+        let problem = "`${…}` is used literally, because only secrets are read from variables and files";
+        let remedy = "write the value directly, or render the file with a tool such as `envsubst`";
+        self.warn(origin, problem, remedy);
     }
 
-    fn diagnostic(
-        &self,
-        origin: &Origin,
-        problem: impl Into<String>,
-        remedy: impl Into<String>,
-    ) -> ConfigError {
+    /// Records a warning about the current setting.
+    fn warn(&mut self, origin: &Origin, problem: &str, remedy: &str) {
+        self.warnings.push(self.diagnostic(origin, problem, remedy));
+    }
+
+    fn diagnostic(&self, origin: &Origin, problem: &str, remedy: &str) -> ConfigError {
         ConfigError {
-            origin: origin.clone(),
             key: self.path.clone(),
-            problem: problem.into(),
-            remedy: remedy.into(),
+            ..ConfigError::new(origin.clone(), problem, remedy)
         }
     }
 }

@@ -30,12 +30,9 @@ impl BasicAuth {
     /// Fails if there is no such user. The error holds the first user, if any. The caller can verify that user's hash instead,
     /// so that an unknown name takes about as long as a known one.
     pub fn user(&self, name: &[u8]) -> Result<&HtpasswdUser, Option<&HtpasswdUser>> {
-        let found = self
-            .users
-            .binary_search_by(|user| user.name().as_bytes().cmp(name));
-        found
-            .map(|index| &self.users[index])
-            .map_err(|_| self.users.first())
+        let users = self.users();
+        let found = users.binary_search_by(|user| user.name().as_bytes().cmp(name));
+        found.map(|index| &users[index]).map_err(|_| users.first())
     }
 
     /// The value of `WWW-Authenticate` (RFC 7617 §2).

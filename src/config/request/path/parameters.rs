@@ -52,28 +52,23 @@ pub fn parameter_variants(path: &str, slashes: EscapedSlashes) -> BTreeSet<Strin
 /// Returns the offset of the last parameter in the normalized `path`.
 #[must_use]
 pub fn last_parameter(path: &str) -> Option<usize> {
-    DELIMITERS
-        .iter()
-        .filter_map(|delimiter| path.rfind(delimiter))
-        .max()
+    let positions = DELIMITERS.iter().filter_map(|delimiter| path.rfind(delimiter));
+    positions.max()
 }
 
 /// Returns whether the normalized `path` has a segment such as `..;x`. Servlet containers remove parameters before they resolve
 /// dots.
 #[cold]
 pub(super) fn has_dot_parameter(path: &str) -> bool {
-    let mut names = path
-        .split('/')
-        .filter_map(|segment| segment_name(segment, &DELIMITERS));
+    let segments = path.split('/');
+    let mut names = segments.filter_map(|segment| segment_name(segment, &DELIMITERS));
     names.any(|name| matches!(name, "." | ".."))
 }
 
 fn strip_parameters(path: &str, delimiters: &[&str]) -> String {
     let segments = path.split('/');
-    let names: Vec<_> = segments
-        .map(|segment| segment_name(segment, delimiters).unwrap_or(segment))
-        .collect();
-    names.join("/")
+    let names = segments.map(|segment| segment_name(segment, delimiters).unwrap_or(segment));
+    names.collect::<Vec<_>>().join("/")
 }
 
 /// Returns the part of `segment` before its first parameter, if it has one.

@@ -130,10 +130,8 @@ impl<'p> RequestPath<'p> {
     /// Returns the normalized paths seen by servers that treat `%2F`, `%5C` or both as separators.
     pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let whole = self.slashes_decoded().map(Cow::Borrowed);
-        let has_both = whole.is_some()
-            && ENCODED_SLASHES
-                .iter()
-                .all(|escaped| self.normal.contains(escaped));
+        let occurs = |escaped: &&str| self.normal.contains(escaped);
+        let has_both = whole.is_some() && ENCODED_SLASHES.iter().all(occurs);
         let partly = ENCODED_SLASHES.iter().filter(move |_| has_both);
         let partly = partly.map(|escaped| Cow::Owned(normalize_segments(&self.normal.replace(escaped, "/"))));
         whole.into_iter().chain(partly)

@@ -39,10 +39,8 @@ pub(crate) fn read_auth(
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", parse_consumer_name);
     names.consumer_refs.extend(anonymous.clone());
-    let (allow, deny) = (
-        read_caller_selectors(&mut section, "allow"),
-        read_caller_selectors(&mut section, "deny"),
-    );
+    let allow = read_caller_selectors(&mut section, "allow");
+    let deny = read_caller_selectors(&mut section, "deny");
     names.add_selector_refs(allow.iter().chain(&deny));
     let options_pass = section.read(&SKIP_AUTH_FOR_OPTIONS);
     let tokens = read_jwt_options(&mut section, report);
@@ -126,33 +124,24 @@ fn read_time_checks(section: &mut Section<'_>, report: &ErrorCollector) -> TimeC
 }
 
 fn parse_on_off(text: &str) -> Result<bool, BadValue> {
+    let remedy = "use `on`, `off` or a section such as `from: bearer`";
     match bool_to_on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
-        _ => invalid(
-            "value",
-            text,
-            "use `on`, `off` or a section such as `from: bearer`",
-        ),
+        _ => invalid("value", text, remedy),
     }
 }
 
 /// Returns the default credential locations. They exclude the query, which ends up in logs and browser histories.
 fn default_sources() -> Vec<CredentialSource> {
-    let header = http::HeaderName::from_static("x-api-key");
-    vec![
-        CredentialSource::Header(header),
-        CredentialSource::Bearer,
-        CredentialSource::Basic,
-    ]
+    let header = CredentialSource::Header(http::HeaderName::from_static("x-api-key"));
+    vec![header, CredentialSource::Bearer, CredentialSource::Basic]
 }
 
 fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
     text.parse().or_else(|error: weir_auth::InvalidSource| {
-        let remedy = did_you_mean(
-            text,
-            ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
-        );
+        let examples = ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"];
+        let remedy = did_you_mean(text, examples);
         let shown = sanitize_for_message(text);
         let problem = format!("invalid credential location `{shown}`: {error}");
         fail(problem, remedy)

@@ -17,12 +17,8 @@ pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
     let mut claims = Vec::new();
     for name in section.keys() {
         section.require_elements(name, "list the accepted values, or use `\"*\"` for any value");
-        let values = section.values(name, parse_claim_value);
-        let values = values.into_iter().flat_map(|list| list.value);
-        claims.push(RequiredClaim::new(
-            name.to_owned(),
-            values.map(|found| found.value).collect(),
-        ));
+        let values = section.list_of(name, parse_claim_value);
+        claims.push(RequiredClaim::new(name.to_owned(), values));
     }
     section.finish();
     claims

@@ -65,9 +65,8 @@ fn read_consumer(
         if groups_declared {
             names.group_refs.push(group.clone());
         } else {
-            names
-                .groups
-                .insert(group.value.clone(), describe_location(&group.at));
+            let first_use = describe_location(&group.at);
+            names.groups.insert(group.value.clone(), first_use);
         }
     }
     let keys = api_keys::read(&mut section, &mut names.extensions.key_expiries);
@@ -118,13 +117,11 @@ pub(crate) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Val
 }
 
 fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
-    let basic = consumer
-        .credentials
-        .iter()
-        .filter_map(|credential| match &credential.kind {
-            CredentialKind::Basic(username) => Some((username.clone(), REDACTED.into())),
-            CredentialKind::Key => None,
-        });
+    let credentials = consumer.credentials.iter();
+    let basic = credentials.filter_map(|credential| match &credential.kind {
+        CredentialKind::Basic(username) => Some((username.clone(), REDACTED.into())),
+        CredentialKind::Key => None,
+    });
     json!({
         "name": consumer.name,
         "id": consumer.id,

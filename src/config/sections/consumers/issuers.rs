@@ -39,27 +39,22 @@ fn read_issuer(
     let public = section.values("public_key", parse_public_key);
     let (published, fetch) = read_jwks_source(&mut section, name.as_ref().map(|found| &*found.value), report);
     let claims = claims::read(&mut section);
-    let parse_algorithm = section.value("algorithm", parse_algorithm);
+    let algorithm = section.value("algorithm", parse_algorithm);
     section.reject_empty("audience", "add an audience, or remove the key to accept all");
     let audiences = section.values("audience", parse_claim_value);
-    if !["secret", "public_key", "jwks", "discovery"]
-        .iter()
-        .any(|key| section.has(key))
-    {
+    let key_sources = ["secret", "public_key", "jwks", "discovery"];
+    if !key_sources.iter().any(|key| section.has(key)) {
         let remedy = "set `secret`, `public_key`, `jwks` or `discovery`";
         report.error(&section.at, "the JWT issuer has no verification key", remedy);
     }
     section.finish();
-    let keys: Vec<_> = [secrets, public]
-        .into_iter()
-        .flatten()
-        .flat_map(|list| list.value)
-        .collect();
+    let key_lists = [secrets, public].into_iter().flatten();
+    let keys: Vec<_> = key_lists.flat_map(|list| list.value).collect();
     for key in &keys {
-        if let Some(parse_algorithm) = &parse_algorithm
-            && !key.value.is_for(parse_algorithm.value)
+        if let Some(algorithm) = &algorithm
+            && !key.value.is_for(algorithm.value)
         {
-            let problem = format!("the key cannot be used with {}", parse_algorithm.value);
+            let problem = format!("the key cannot be used with {}", algorithm.value);
             report.error(&key.at, problem, "change or remove `algorithm`");
         }
     }
@@ -76,7 +71,7 @@ fn read_issuer(
         published,
         fetch,
         claims,
-        algorithm: parse_algorithm.map(|found| found.value),
+        algorithm: algorithm.map(|found| found.value),
         audiences: audiences.map_or_else(Vec::new, Spanned::into_values),
     })
 }
@@ -145,21 +140,14 @@ fn parse_jwks_url(text: &str) -> Result<JwksUrl, BadValue> {
 }
 
 fn parse_algorithm(text: &str) -> Result<&'static str, BadValue> {
-    let found = JWT_ALGORITHMS.iter().find(|known| **known == text);
-    found.copied().map_or_else(
-        || {
-            let known = JWT_ALGORITHMS
-                .iter()
-                .find(|known| known.eq_ignore_ascii_case(text));
-            let remedy = match known {
-                Some(known) => format!("use `{known}`"),
-                None => format!("use one of {}", JWT_ALGORITHMS.join(", ")),
-            };
-            let problem = format!("unsupported JWT algorithm `{}`", sanitize_for_message(text));
-            fail(problem, remedy)
-        },
-        Ok,
-    )
+    let mut algorithms = JWT_ALGORITHMS.iter();
+    let remedy = match algorithms.find(|known| known.eq_ignore_ascii_case(text)) {
+        Some(&known) if known == text => return Ok(known),
+        Some(known) => format!("use `{known}`"),
+        None => format!("use one of {}", JWT_ALGORITHMS.join(", ")),
+    };
+    let problem = format!("unsupported JWT algorithm `{}`", sanitize_for_message(text));
+    fail(problem, remedy)
 }
 
 /// Serializes the issuers in the format of the file.

@@ -8,7 +8,7 @@ use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 use super::ratelimit as keys;
 use crate::Config;
-use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean_or};
 use crate::model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Section, Spanned};
@@ -234,7 +234,7 @@ impl DescriptorReader<'_> {
         replaces: &mut Vec<String>,
     ) -> Option<DescriptorLimit> {
         let unlimited = section.read_optional_spanned(&keys::UNLIMITED);
-        let parse_time_unit = section.value("unit", parse_time_unit);
+        let unit = section.value("unit", parse_time_unit);
         let requests = section.read_optional_spanned(&keys::REQUESTS_PER_UNIT);
         let own_name = section.optional_value("name", parse_descriptor_text);
         let name = own_name.or(name);
@@ -242,9 +242,8 @@ impl DescriptorReader<'_> {
         if unlimited.is_some_and(|found| found.value) {
             for key in ["unit", "requests_per_unit"] {
                 if section.has(key) {
-                    let at = section.locate(key);
                     let problem = "cannot be combined with `unlimited`";
-                    self.errors.error(&at, problem, "remove this key or `unlimited`");
+                    section.reject(key, problem, "remove this key or `unlimited`");
                 }
             }
             section.finish();
@@ -254,7 +253,7 @@ impl DescriptorReader<'_> {
         section.require("requests_per_unit", "set it to an integer");
         let at = section.at.clone();
         section.finish();
-        let (period, requests) = (parse_time_unit?.value, requests?.value);
+        let (period, requests) = (unit?.value, requests?.value);
         let Some(limit) = Limit::try_new(requests) else {
             return Some(DescriptorLimit::Nothing { period, name });
         };
@@ -329,10 +328,7 @@ fn parse_time_unit(text: &str) -> Result<Period, BadValue> {
     const UNITS: [&str; 7] = ["second", "minute", "hour", "day", "week", "month", "year"];
     let lower = text.to_ascii_lowercase();
     if !UNITS.contains(&lower.as_str()) {
-        let mut remedy = did_you_mean(&lower, UNITS);
-        if remedy.is_empty() {
-            remedy = format!("use {}", UNITS.join(", "));
-        }
+        let remedy = did_you_mean_or(&lower, &UNITS, &format!("use {}", UNITS.join(", ")));
         return fail(format!("unknown unit `{}`", sanitize_for_message(text)), remedy);
     }
     let period = if lower == "week" { "7d" } else { lower.as_str() };

@@ -127,13 +127,7 @@ pub(crate) fn read(
         rules: Vec::new(),
     };
     let global = read_global(&mut section, report);
-    let is_written = section.has("max_keys");
+    let is_explicit = section.has("max_keys");
     section.finish();
-    (
-        limits,
-        global,
-        TableSizeOrigin {
-            is_explicit: is_written,
-        },
-    )
+    (limits, global, TableSizeOrigin { is_explicit })
 }

@@ -58,15 +58,8 @@ pub(crate) static RATELIMIT_SERVICE_SECTION: Settings = section(
         key("domains", ObjectList(&DOMAIN))
             .doc("Limits in [envoyproxy/ratelimit format](ratelimit-service.md#envoy).")
             .to_json(|config| {
-                null_unless_configured(
-                    config,
-                    config
-                        .ratelimit
-                        .domains
-                        .iter()
-                        .map(DomainConfig::to_json)
-                        .collect(),
-                )
+                let domains = config.ratelimit.domains.iter();
+                null_unless_configured(config, domains.map(DomainConfig::to_json).collect())
             }),
     ],
 );
@@ -174,22 +167,18 @@ pub(crate) fn read(
     let insecure = section.read(&ALLOW_UNAUTHENTICATED);
     if let Some(listen) = &listen {
         for (owner, addresses) in taken {
-            if addresses
-                .iter()
-                .any(|address| addresses_conflict(*address, listen.value))
-            {
+            let conflicts = |address: &SocketAddr| addresses_conflict(*address, listen.value);
+            if addresses.iter().any(conflicts) {
                 let shared_port = listen.value.port();
                 let problem = format!("{owner} and the rate limit service both listen on port {shared_port}");
                 report.error(&listen.at, problem, "use different ports");
             }
         }
         if !listen.value.ip().is_loopback() && !section.has("token") && !insecure {
+            let address = listen.value;
             report.error(
                 &listen.at,
-                format!(
-                    "the rate limit service listens on non-loopback address `{}` without a token",
-                    listen.value
-                ),
+                format!("the rate limit service listens on non-loopback address `{address}` without a token"),
                 "set `ratelimit.token` (WEIR_RATELIMIT_TOKEN), or `insecure: true` on a trusted network: \
                  anyone who reaches the port can exhaust other clients' limits",
             );

@@ -36,13 +36,10 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     if is_given {
         section.require("path", "set it to a file on persistent storage");
     }
-    let file = section.read_optional_spanned(&PATH);
+    let path = section.read_optional(&PATH);
     let interval = section.read(&INTERVAL);
     section.finish();
-    file.map(|file| SnapshotConfig {
-        path: file.value,
-        interval,
-    })
+    path.map(|path| SnapshotConfig { path, interval })
 }
 
 /// Rejects rules in local mode whose counters a snapshot cannot restore.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::diagnostics::error::did_you_mean;
+use crate::diagnostics::error::did_you_mean_or;
 use crate::model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 use crate::schema::forms::FILE_PATH;
 use crate::schema::section_reader::Section;
@@ -63,18 +63,12 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
 
 pub(crate) fn parse_format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
     let names = FORMATS.map(|(name, _)| name);
-    let known = FORMATS.iter().find(|(name, _)| *name == bool_to_on_off(text));
-    known.map_or_else(
-        || {
-            let mut remedy = did_you_mean(text, names);
-            if remedy.is_empty() {
-                remedy = format!("use one of {}", names.join(", "));
-            }
-            let problem = format!("unknown access log format `{}`", sanitize_for_message(text));
-            fail(problem, remedy)
-        },
-        |(_, format)| Ok(*format),
-    )
+    if let Some((_, format)) = FORMATS.iter().find(|(name, _)| *name == bool_to_on_off(text)) {
+        return Ok(*format);
+    }
+    let remedy = did_you_mean_or(text, &names, &format!("use one of {}", names.join(", ")));
+    let problem = format!("unknown access log format `{}`", sanitize_for_message(text));
+    fail(problem, remedy)
 }
 
 fn parse_destination(text: &str) -> Result<AccessLogPath, BadValue> {

@@ -173,13 +173,10 @@ pub(crate) const NO_SHARE_POLICIES: &[&str] = &["deny", "gossip", "local"];
 /// Parses the policy for a node without a share of tokens.
 pub(crate) fn parse_no_share_policy(text: &str) -> Result<NoSharePolicy, BadValue> {
     let known = [NoSharePolicy::Deny, NoSharePolicy::Gossip, NoSharePolicy::Local];
-    let known = known.into_iter().find(|known| known.to_string() == text);
-    known.map_or_else(
-        || {
-            let shown = sanitize_for_message(text);
-            let problem = format!("invalid value `{shown}`: expected `deny`, `gossip` or `local`");
-            fail(problem, did_you_mean(text, NO_SHARE_POLICIES.iter().copied()))
-        },
-        Ok,
-    )
+    if let Some(policy) = known.into_iter().find(|known| known.to_string() == text) {
+        return Ok(policy);
+    }
+    let shown = sanitize_for_message(text);
+    let problem = format!("invalid value `{shown}`: expected `deny`, `gossip` or `local`");
+    fail(problem, did_you_mean(text, NO_SHARE_POLICIES.iter().copied()))
 }

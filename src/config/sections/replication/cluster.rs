@@ -180,19 +180,16 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
         && key_file.is_none()
         && !insecure_gossip
     {
+        let address = gossip.value;
         report.error(
             &gossip.at,
-            format!(
-                "gossip listens on non-loopback address `{}` without a gossip key",
-                gossip.value
-            ),
+            format!("gossip listens on non-loopback address `{address}` without a gossip key"),
             "set `cluster.key_file` to a file created by `weir keygen`, or `insecure_gossip: true` on a \
              trusted network",
         );
     }
-    let address = gossip
-        .as_ref()
-        .map_or_else(|| GOSSIP_ADDRESS.default(), |found| found.value);
+    let configured = gossip.as_ref().map(|found| found.value);
+    let address = configured.unwrap_or_else(|| GOSSIP_ADDRESS.default());
     let pod = host.pod_ip.map(|ip| SocketAddr::new(ip, address.port()));
     let advertise = advertise.map(|found| found.value);
     let advertise = advertise.or(pod.filter(|_| address.ip().is_unspecified()));

@@ -14,10 +14,8 @@ impl BasicAuth {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
         section.require_elements("users", "add a line from `htpasswd -nB NAME`");
         let realm = section.value_or("realm", parse_single_line_message, "weir".to_owned());
-        let users = section
-            .read_spanned_values_up_to("users", USERS_MAX, parse_user)?
-            .value;
-        let mut users: Vec<_> = users.into_iter().map(|found| found.value).collect();
+        let users = section.read_spanned_values_up_to("users", USERS_MAX, parse_user)?;
+        let mut users = users.into_values();
         // As in nginx, the first line for a name wins.
         users.sort_by(|a, b| a.name().cmp(b.name()));
         users.dedup_by(|a, b| a.name() == b.name());

@@ -19,39 +19,17 @@ pub(crate) fn report_ambiguous_routes<'n>(
 ) {
     let pairs_of = |route: &RouteConfig| route.hosts.len().max(1) * route.matches.len();
     let pairs: usize = routes.iter().map(pairs_of).sum();
-    check_count(
-        report,
-        at,
-        pairs,
-        maxima::HOST_MATCHES_MAX,
-        "host and match combinations",
-    );
+    let check_at_most = |count, max, noun| check_count(report, at, count, max, noun);
+    check_at_most(pairs, maxima::HOST_MATCHES_MAX, "host and match combinations");
     let triples = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
     let triples = triples.sum();
-    check_count(
-        report,
-        at,
-        triples,
-        maxima::LISTENER_MATCHES_MAX,
-        "listener, host and match combinations",
-    );
+    let noun = "listener, host and match combinations";
+    check_at_most(triples, maxima::LISTENER_MATCHES_MAX, noun);
     let patterns = routes.iter().flat_map(route_regexes);
     let patterns: HashMap<_, _> = patterns.map(|one| (one.as_str(), one.is_large())).collect();
-    check_count(
-        report,
-        at,
-        patterns.len(),
-        maxima::REGEXES_MAX,
-        "regular expressions",
-    );
+    check_at_most(patterns.len(), maxima::REGEXES_MAX, "regular expressions");
     let large = patterns.values().filter(|is_large| **is_large).count();
-    check_count(
-        report,
-        at,
-        large,
-        maxima::LARGE_REGEXES_MAX,
-        "large regular expressions",
-    );
+    check_at_most(large, maxima::LARGE_REGEXES_MAX, "large regular expressions");
     if pairs > maxima::HOST_MATCHES_MAX || triples > maxima::LISTENER_MATCHES_MAX {
         return;
     }
@@ -151,14 +129,9 @@ fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
     let query = query.map(|parameter| format!("?{:?}{}", parameter.name, value(&parameter.value)));
     let scheme = one.scheme.map(|scheme| scheme.as_str().to_owned());
     let priority = (one.priority > 0).then(|| format!("priority {}", one.priority));
-    let more: Vec<String> = methods
-        .into_iter()
-        .map(str::to_owned)
-        .chain(headers)
-        .chain(query)
-        .chain(scheme)
-        .chain(priority)
-        .collect();
+    let methods = methods.into_iter().map(str::to_owned);
+    let conditions = methods.chain(headers).chain(query).chain(scheme);
+    let more: Vec<String> = conditions.chain(priority).collect();
     if more.is_empty() {
         path
     } else {

@@ -22,16 +22,12 @@ impl ExternalAuth {
         let upstream = section.value("upstream", parse_name);
         upstreams.extend(upstream.clone());
         section.reject_null(&["copy_headers"]);
-        let copied = section.values("copy_headers", parse_mutable_header_name);
+        let copy_headers = section.list_of("copy_headers", parse_mutable_header_name);
         Some(Self {
             path: section.value_or("path", parse_path, PathAndQuery::from_static("/")),
             method: section.value_or("method", parse_method, Method::GET),
             timeout: section.read(&EXTERNAL_AUTH_TIMEOUT),
-            copy_headers: copied
-                .into_iter()
-                .flat_map(|list| list.value)
-                .map(|found| found.value)
-                .collect(),
+            copy_headers,
             sign_in: section.optional_value("sign_in", parse_sign_in_url),
             upstream: upstream?.value,
         })
@@ -53,9 +49,8 @@ pub(crate) fn parse_sign_in_url(text: &str) -> Result<String, BadValue> {
     let rest = SIGN_IN_PLACEHOLDERS
         .iter()
         .fold(text.to_owned(), |rest, placeholder| rest.replace(placeholder, ""));
-    let is_url = ["/", "http://", "https://", "{scheme}://"]
-        .iter()
-        .any(|start| text.starts_with(start));
+    let url_starts = ["/", "http://", "https://", "{scheme}://"];
+    let is_url = url_starts.iter().any(|start| text.starts_with(start));
     if is_url && is_valid_url_text(text) && !rest.contains(['{', '}', '$']) {
         return Ok(text.to_owned());
     }

@@ -81,10 +81,8 @@ fn conditions_json<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch
         ValueMatch::Exact(text) => text.as_str().into(),
         ValueMatch::Regex(pattern) => json!({ "regex": pattern.as_str() }),
     };
-    conditions
-        .map(|(name, condition)| (name.to_owned(), value(condition)))
-        .collect::<Map<_, _>>()
-        .into()
+    let entries = conditions.map(|(name, condition)| (name.to_owned(), value(condition)));
+    Value::Object(entries.collect())
 }
 
 fn split_entry_json(part: &WeightedAction) -> Value {
@@ -147,10 +145,8 @@ fn add_path_change_json(json: &mut Map<String, Value>, change: Option<&PathChang
 fn redirect_json(redirect: &Redirect) -> Value {
     let mut json = Map::new();
     json.insert("status".to_owned(), redirect.status.as_u16().into());
-    json.insert(
-        "scheme".to_owned(),
-        redirect.scheme.map(|scheme| scheme.as_str()).into(),
-    );
+    let scheme = redirect.scheme.map(|scheme| scheme.as_str());
+    json.insert("scheme".to_owned(), scheme.into());
     json.insert("host".to_owned(), redirect.host.as_deref().into());
     json.insert("port".to_owned(), redirect.port.into());
     add_path_change_json(&mut json, redirect.path.as_ref());
@@ -173,10 +169,9 @@ fn changes_json<N: AsRef<str>, V>(changes: &Changes<N, V>, to_json: impl Fn(&V) 
     let mut add = Map::new();
     for (name, value) in &changes.add {
         let lines = add.entry(changes.spelling(name)).or_insert_with(|| json!([]));
-        lines
-            .as_array_mut()
-            .into_iter()
-            .for_each(|lines| lines.push(to_json(value)));
+        if let Value::Array(lines) = lines {
+            lines.push(to_json(value));
+        }
     }
     let renamed = |(name, new): &(N, N)| (name.as_ref().to_owned(), Value::from(new.as_ref()));
     json!({

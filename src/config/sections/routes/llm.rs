@@ -40,11 +40,9 @@ impl LlmConfig {
                 listed.reject(pattern, problem, remedy);
             }
             let upstream = listed.value(pattern, parse_name);
-            models.extend(
-                upstream
-                    .as_ref()
-                    .map(|found| (pattern.to_owned(), found.value.clone())),
-            );
+            if let Some(found) = &upstream {
+                models.insert(pattern.to_owned(), found.value.clone());
+            }
             upstreams.extend(upstream);
         }
         listed.finish();

@@ -43,36 +43,26 @@ impl Config {
     /// validating the file would.
     #[must_use]
     pub fn describe_sync_mode_conflict(&self, mode: SyncMode) -> Option<String> {
+        let describe =
+            |name: &str, conflict: &str| format!("rule `{name}`: {conflict}; set `mode: gossip` on the rule");
         let inheriting = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
         let mut conflicts = inheriting().filter_map(|rule| Some((rule, rule.objection_to(mode)?)));
         if let Some((rule, (_, conflict))) = conflicts.next() {
-            return Some(format!(
-                "rule `{}`: {conflict}; set `mode: gossip` on the rule",
-                rule.name
-            ));
+            return Some(describe(&rule.name, conflict));
         }
         if mode == SyncMode::Bounded
             && let Some(tier) = inheriting().find(|rule| rule.uses_parent_counters)
         {
-            let (name, conflict) = (&tier.name, SHARED_COUNTERS_ERROR);
-            return Some(format!(
-                "rule `{name}`: {conflict}; set `mode: gossip` on the rule"
-            ));
+            return Some(describe(&tier.name, SHARED_COUNTERS_ERROR));
         }
         if mode != SyncMode::Bounded || self.bounded.allow_long_windows {
             return None;
         }
-        let windows = inheriting().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
-        let long = windows
-            .into_iter()
-            .find(|(_, window)| window.period.nominal() > LONG_WINDOW_THRESHOLD);
-        long.map(|(rule, window)| {
-            format!(
-                "rule `{}`: {}; {LONG_WINDOW_REMEDY}",
-                rule.name,
-                long_window_message(*window)
-            )
-        })
+        let mut windows =
+            inheriting().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
+        let (rule, window) = windows.find(|(_, window)| window.period.nominal() > LONG_WINDOW_THRESHOLD)?;
+        let problem = long_window_message(*window);
+        Some(format!("rule `{}`: {problem}; {LONG_WINDOW_REMEDY}", rule.name))
     }
 }
 

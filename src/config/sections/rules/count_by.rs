@@ -3,7 +3,7 @@
 use weir_rules::{CountBy, MissingKeyPolicy};
 
 use super::settings as keys;
-use crate::diagnostics::error::{ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, did_you_mean_or};
 use crate::schema::section_reader::Section;
 use crate::sections::syntax::parse_count_by;
 use crate::text::scalars::{BadValue, invalid, sanitize_for_message};
@@ -56,9 +56,8 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
 
 /// Joins the parts of a `by` list with `+`. For example, `by: [ip, path]` gives `ip+path`.
 fn join_key_parts(section: &Section<'_>) -> Option<String> {
-    let list = section
-        .peek("by")
-        .filter(|node| node.as_text().is_none() && !node.is_empty())?;
+    let node = section.peek("by");
+    let list = node.filter(|node| node.as_text().is_none() && !node.is_empty())?;
     let parts: Option<Vec<_>> = list.elements().iter().map(Node::as_text).collect();
     Some(parts?.join("+"))
 }
@@ -69,10 +68,7 @@ fn parse_missing_policy(text: &str) -> Result<MissingKeyPolicy, BadValue> {
         "skip" => Ok(MissingKeyPolicy::Skip),
         "deny" => Ok(MissingKeyPolicy::Deny),
         _ => {
-            let mut remedy = did_you_mean(text, ["ip", "skip", "deny"]);
-            if remedy.is_empty() {
-                remedy = "use `ip`, `skip` or `deny`".to_owned();
-            }
+            let remedy = did_you_mean_or(text, &["ip", "skip", "deny"], "use `ip`, `skip` or `deny`");
             invalid("action", text, remedy)
         }
     }

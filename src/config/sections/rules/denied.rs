@@ -32,9 +32,8 @@ fn parse_status(text: &str) -> Result<StatusCode, BadValue> {
 }
 
 fn parse_message(text: &str) -> Result<String, BadValue> {
-    let is_plain = !text
-        .chars()
-        .any(|char| char.is_control() && !matches!(char, '\n' | '\t'));
+    let is_forbidden = |char: char| char.is_control() && !matches!(char, '\n' | '\t');
+    let is_plain = !text.chars().any(is_forbidden);
     if is_plain && text.len() <= MESSAGE_BYTES_MAX {
         Ok(text.to_owned())
     } else {

@@ -43,9 +43,9 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     let remedy = "add at least one status, or remove the key to count all responses";
     section.reject_empty_list("statuses", remedy);
     let statuses = section.values("statuses", parse_rule_value);
+    let methods = by_method.iter();
     let mut sources = RequestCostSources {
-        by_method: by_method
-            .iter()
+        by_method: methods
             .map(|(method, found)| (method.clone(), found.value))
             .collect(),
         request_header: read_header_name(&mut section, "request_header"),
@@ -63,9 +63,8 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     }
     let hold = section.read_optional_spanned(&keys::HOLD_COST_UNTIL_RESPONSE);
     let no_hold_at = hold.filter(|found| !found.value).map(|found| found.at);
-    if let Some(at) = no_hold_at
-        .as_ref()
-        .filter(|_| usage.is_some() || !sources.is_known_later())
+    if let Some(at) = &no_hold_at
+        && (usage.is_some() || !sources.is_known_later())
     {
         let problem = "applies only to `statuses` and `response_header`";
         report.error(at, problem, "remove this key");
@@ -75,9 +74,8 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     config.hold_disabled_location = no_hold_at;
     config.llm_token_cost = usage;
     config.costs.extend(by_method.into_iter().map(|(_, found)| found));
-    config
-        .costs
-        .extend(by_route.iter().map(|(_, found)| found.clone()));
+    let route_costs = by_route.iter().map(|(_, found)| found.clone());
+    config.costs.extend(route_costs);
     config.costs_by_route = by_route;
     config
 }
@@ -121,10 +119,8 @@ impl HitsConfig {
     /// Reports costs that exceed a limit in `windows`, and `hold: false` with a token bucket or concurrency limit.
     pub(crate) fn check_against_limits(&self, windows: &[Spanned<WindowLimit>], report: &ErrorCollector) {
         let is_pool = |found: &Spanned<WindowLimit>| {
-            matches!(
-                found.value.kind(),
-                LimitKind::Bucket { .. } | LimitKind::Concurrency
-            )
+            let kind = found.value.kind();
+            matches!(kind, LimitKind::Bucket { .. } | LimitKind::Concurrency)
         };
         if let Some(at) = &self.hold_disabled_location
             && windows.iter().any(is_pool)

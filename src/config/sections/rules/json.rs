@@ -40,18 +40,16 @@ fn add_definition_settings_json(rule: &RuleDefinition, json: &mut Value) {
         let extended = list.iter().filter(|it| it.is_extended());
         let extended: Vec<Value> = extended.map(|it| it.to_string().into()).collect();
         if !extended.is_empty() {
-            json[key] = [json[key].as_array().cloned().unwrap_or_default(), extended]
-                .concat()
-                .into();
+            let basic = json[key].as_array().cloned().unwrap_or_default();
+            json[key] = [basic, extended].concat().into();
         }
     }
     if rule.uses_parent_counters {
         json["counters"] = "shared".into();
     }
     if rule.reports_usage {
-        json["report"] = rule
-            .report_period
-            .map_or(true.into(), |period| format_period(period).into());
+        let period = rule.report_period.map(format_period);
+        json["report"] = period.map_or(true.into(), Value::from);
     }
     if json["hits"].is_number() && !(rule.holds_hits && rule.cost_by_route.is_empty()) {
         json["hits"] = json!({"all": json["hits"]});

@@ -66,10 +66,8 @@ fn read_queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spann
     if is_set {
         section.require("wait", "set the longest wait, such as `1s`");
     }
-    let (wait, requests_max) = (
-        section.read_optional_spanned(&keys::QUEUE_WAIT_MAX),
-        section.read(&keys::QUEUE_REQUESTS_MAX),
-    );
+    let wait = section.read_optional_spanned(&keys::QUEUE_WAIT_MAX);
+    let requests_max = section.read(&keys::QUEUE_REQUESTS_MAX);
     section.finish();
     let wait = wait?;
     let value = ok_or_report(WindowLimit::queue(requests_max, wait.value), &wait.at, report)?;
@@ -83,10 +81,8 @@ fn read_ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned
         section.require("after", "set the number of denials, such as `20/minute`");
         section.require("for", "set the length of a ban, such as `10m`");
     }
-    let (after, length) = (
-        section.value("after", parse_window_limit),
-        section.value("for", duration(BAN_DURATION_RANGE)),
-    );
+    let after = section.value("after", parse_window_limit);
+    let length = section.value("for", duration(BAN_DURATION_RANGE));
     section.finish();
     let (after, length) = after.zip(length)?;
     let value = ok_or_report(after.value.with_ban(length.value), &length.at, report)?;

@@ -7,7 +7,7 @@ use weir_rules::{CountBy, KeyPart, MissingKeyPolicy, RuleScope, Selector};
 
 use super::positions::ParsedRule;
 use super::selectors::GlobalSelectors;
-use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean_or};
 use crate::model::extensions::ExtraRouteAndConsumerSettings;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
@@ -168,11 +168,8 @@ fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
             continue;
         };
         if members.get(&**one_of) == Some(&1) {
-            let others = members.keys().copied().filter(|other| *other != one_of);
-            let mut remedy = did_you_mean(one_of, others);
-            if remedy.is_empty() {
-                remedy = "remove the key, or set it on another rule too".to_owned();
-            }
+            let others: Vec<_> = members.keys().copied().filter(|other| *other != one_of).collect();
+            let remedy = did_you_mean_or(one_of, &others, "remove the key, or set it on another rule too");
             let at = one.locations.locate("one_of");
             report.error(&at, format!("no other rule has `one_of: {one_of}`"), remedy);
         }

@@ -71,10 +71,8 @@ pub(crate) fn read(
         report_period,
         ..rule.into()
     };
-    let mut all: Vec<_> = overrides
-        .into_iter()
-        .map(|one| one.into_rule(&rule, report))
-        .collect();
+    let tiers = overrides.into_iter().map(|one| one.into_rule(&rule, report));
+    let mut all: Vec<_> = tiers.collect();
     let has_windows = |it: &RuleDefinition| it.counted_windows().next().is_some();
     let is_windowed = has_windows(&rule) || all.iter().any(|one| has_windows(&one.rule));
     if reports && report_period.is_none() && !is_windowed {

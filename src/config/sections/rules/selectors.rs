@@ -80,8 +80,7 @@ pub(crate) fn read_list(
         }
     }
     for (at, found) in basic.iter().enumerate() {
-        let earlier = basic.iter().take(at);
-        if let Some(first) = earlier.into_iter().find(|other| other.value.covers(&found.value)) {
+        if let Some(first) = basic[..at].iter().find(|other| other.value.covers(&found.value)) {
             let problem = format!("already covered by {}", first.at.path);
             report.error(&found.at, problem, "remove one of them");
         }
@@ -129,18 +128,17 @@ const ALL_NETWORKS: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// Concatenates the basic and the extended selectors of a list.
 pub(crate) fn concat(basic: Vec<Spanned<Selector>>, extended: Vec<RuleSelector>) -> Vec<RuleSelector> {
-    let basic = basic
-        .into_iter()
-        .map(|found| RuleSelector::RequestAttribute(found.value));
-    basic.chain(extended).collect()
+    let basic = basic.into_iter().map(|found| found.value);
+    basic
+        .map(RuleSelector::RequestAttribute)
+        .chain(extended)
+        .collect()
 }
 
 /// Returns the selectors that the public [`Selector`] type can express.
 pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
-    list.iter()
-        .filter_map(RuleSelector::as_request_attribute)
-        .cloned()
-        .collect()
+    let basic = list.iter().filter_map(RuleSelector::as_request_attribute);
+    basic.cloned().collect()
 }
 
 /// Parses one selector. Errors never include a header value, which may be a secret.

@@ -29,10 +29,8 @@ pub(crate) fn read(
     let others = limit_kinds::read(section, counts_money, report);
     let Spanned { value: listed, at } = listed.or_else(|| {
         let at = section.locate("windows");
-        has_other_quota.then_some(Spanned {
-            value: Vec::new(),
-            at,
-        })
+        let value = Vec::new();
+        has_other_quota.then_some(Spanned { value, at })
     })?;
     let (windows, mut limits): (Vec<_>, Vec<_>) =
         listed.into_iter().partition(|found| found.value.is_window());
@@ -54,10 +52,8 @@ const NO_LIMIT_REMEDY: &str = "add at least one window, such as `5/minute`, or s
 /// Reports two limits of the same kind, and limits that `mode` does not support.
 fn check_limit_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCollector) {
     for (at, found) in limits.iter().enumerate() {
-        if let Some(earlier) = limits[..at]
-            .iter()
-            .find(|earlier| earlier.value.replaces(found.value))
-        {
+        let mut preceding = limits[..at].iter();
+        if let Some(earlier) = preceding.find(|earlier| earlier.value.replaces(found.value)) {
             let problem = format!("same kind of limit as {}", earlier.at.path);
             let remedy = "remove one of them, or use a separate rule for each";
             report.error(&found.at, problem, remedy);

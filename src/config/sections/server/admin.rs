@@ -43,7 +43,7 @@ pub(crate) fn read(
 ) -> AdminConfig {
     let mut section = root.section("admin");
     let address = section.read_optional_spanned(&LISTEN);
-    let token = section.read_optional_spanned(&BEARER_TOKEN);
+    let token = section.read_optional(&BEARER_TOKEN);
     if let Some(address) = &address
         && !address.value.ip().is_loopback()
         && !section.has("token")
@@ -54,20 +54,17 @@ pub(crate) fn read(
         let remedy = "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1";
         report.error(&address.at, problem, remedy);
     }
-    let value = address
-        .as_ref()
-        .map_or_else(|| LISTEN.default(), |found| found.value);
-    if let Some(client) = listeners
-        .iter()
-        .find(|found| addresses_conflict(found.value.address, value))
-    {
+    let configured = address.as_ref().map(|found| found.value);
+    let listen = configured.unwrap_or_else(|| LISTEN.default());
+    let mut listeners = listeners.iter();
+    if let Some(client) = listeners.find(|found| addresses_conflict(found.value.address, listen)) {
         let at = address.as_ref().map_or(&client.at, |found| &found.at);
-        let problem = format!("the proxy and the admin API both listen on port {}", value.port());
+        let problem = format!(
+            "the proxy and the admin API both listen on port {}",
+            listen.port()
+        );
         report.error(at, problem, "use different ports");
     }
     section.finish();
-    AdminConfig {
-        listen: value,
-        token: token.map(|found| found.value),
-    }
+    AdminConfig { listen, token }
 }

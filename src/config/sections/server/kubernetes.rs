@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 use serde_json::json;
 
-use crate::diagnostics::error::{ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, did_you_mean_or};
 use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 use crate::schema::forms::{
     ANNOTATION_VALUE, FILE_PATH, GATEWAY_CONTROLLER_NAME, IP_NETWORK, LABEL_KEY, LABEL_KEY_PATTERN,
@@ -255,10 +255,7 @@ fn parse_one_of(text: &str, words: &[&str]) -> Result<String, BadValue> {
     if words.contains(&text) {
         return Ok(text.to_owned());
     }
-    let mut remedy = did_you_mean(text, words.iter().copied());
-    if remedy.is_empty() {
-        remedy = format!("use {}", words.join(" or "));
-    }
+    let remedy = did_you_mean_or(text, words, &format!("use {}", words.join(" or ")));
     invalid("value", text, remedy)
 }
 

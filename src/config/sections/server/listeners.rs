@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean_or};
 use crate::model::listeners::{
     CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion,
     addresses_conflict,
@@ -225,11 +225,8 @@ pub(crate) fn read_tls(mut section: Section<'_>, report: &ErrorCollector) -> Opt
     let forward = section.read_optional_spanned(&FORWARD_CLIENT_CERT);
     if ca.is_none() && !section.has("client_ca") {
         let problem = "client certificates cannot be verified without `client_ca`";
-        let locations = [
-            mode.as_ref().map(|found| &found.at),
-            forward.as_ref().map(|found| &found.at),
-        ];
-        for at in locations.into_iter().flatten() {
+        let mode_at = mode.iter().map(|found| &found.at);
+        for at in mode_at.chain(forward.iter().map(|found| &found.at)) {
             report.error(at, problem, "set `client_ca` to a CA bundle");
         }
     }
@@ -286,10 +283,7 @@ pub(crate) fn parse_client_auth(text: &str) -> Result<ClientAuth, BadValue> {
         "required" => Ok(ClientAuth::Required),
         "optional" => Ok(ClientAuth::Optional),
         _ => {
-            let mut remedy = did_you_mean(text, ["required", "optional"]);
-            if remedy.is_empty() {
-                remedy = "use `required` or `optional`".to_owned();
-            }
+            let remedy = did_you_mean_or(text, &["required", "optional"], "use `required` or `optional`");
             invalid("client authentication mode", text, remedy)
         }
     }

@@ -39,14 +39,10 @@ pub(crate) fn read(
         root.require("node_id", "set a node ID with --node-id");
         return None;
     };
-    let key = "node_id".into();
-    NODE_ID
-        .parse(text)
-        .map_err(|BadValue { problem, .. }| {
-            let at = Location { origin, path: key };
-            report.error(&at, problem, "set a node ID with --node-id");
-        })
-        .ok()
+    let path = "node_id".into();
+    let at = Location { origin, path };
+    let report_invalid = |wrong: BadValue| report.error(&at, wrong.problem, "set a node ID with --node-id");
+    NODE_ID.parse(text).map_err(report_invalid).ok()
 }
 
 fn parse_node_id(text: &str) -> Result<NodeId, BadValue> {

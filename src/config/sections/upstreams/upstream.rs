@@ -133,18 +133,14 @@ fn read_health_check(section: &mut Section<'_>) -> Option<HealthConfig> {
     section.require("path", "set the health check path, such as `/healthz`");
     let path = section.value("path", parse_request_path);
     let statuses = section.values("statuses", parse_status_range);
+    let successful = StatusRange {
+        first: 200,
+        last: 299,
+    };
     let health = HealthConfig {
         path: String::new(),
         host: section.optional_value("host", parse_server_name),
-        statuses: statuses.map_or_else(
-            || {
-                vec![StatusRange {
-                    first: 200,
-                    last: 299,
-                }]
-            },
-            Spanned::into_values,
-        ),
+        statuses: statuses.map_or_else(|| vec![successful], Spanned::into_values),
         interval: section.read(&keys::HEALTH_INTERVAL),
         timeout: section.read(&keys::HEALTH_TIMEOUT),
         healthy_after: section.read(&keys::HEALTHY_THRESHOLD),

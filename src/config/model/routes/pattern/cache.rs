@@ -56,14 +56,13 @@ impl CompiledPattern {
         };
         let small = compile(SMALL_PATTERN_BYTES_MAX);
         let is_large = small.is_err();
-        let regex = small
-            .or_else(|_| compile(COMPILED_BYTES_MAX))
-            .map_err(|error| match error {
-                regex::Error::CompiledTooBig(_) => {
-                    PatternError("the compiled regular expression exceeds the size limit".to_owned())
-                }
-                other => syntax_error(&other),
-            })?;
+        let compiled = small.or_else(|_| compile(COMPILED_BYTES_MAX));
+        let regex = compiled.map_err(|error| match error {
+            regex::Error::CompiledTooBig(_) => {
+                PatternError("the compiled regular expression exceeds the size limit".to_owned())
+            }
+            other => syntax_error(&other),
+        })?;
         Ok(Self {
             source: text.into(),
             regex,
@@ -76,10 +75,8 @@ impl Drop for CompiledPattern {
     fn drop(&mut self) {
         let mut registry = lock_registry();
         // Another thread may have compiled the same text in the meantime.
-        if registry
-            .get(&self.source)
-            .is_some_and(|entry| entry.strong_count() == 0)
-        {
+        let entry = registry.get(&self.source);
+        if entry.is_some_and(|entry| entry.strong_count() == 0) {
             registry.remove(&self.source);
         }
     }

@@ -228,9 +228,9 @@ impl RouteReader<'_> {
         let content_type = section.value_or("content_type", parse_header_value, plain);
         // RFC 9110 §15.3.5, §15.3.6, §15.4.5: these have no content.
         let forbids_body = matches!(status.as_u16(), 204 | 205 | 304);
-        if let Some(body) = body
-            .as_ref()
-            .filter(|body| forbids_body && !body.value.is_empty())
+        if let Some(body) = &body
+            && forbids_body
+            && !body.value.is_empty()
         {
             let problem = format!("a response with status {} cannot have a body", status.as_u16());
             self.report.error(&body.at, problem, "remove it");

@@ -187,9 +187,8 @@ impl RouteReader<'_> {
         let prefix = prefix.map(|found| PathMatch::Prefix(found.value));
         let start = start.map(|found| PathMatch::Start(found.value));
         let regex = regex.map(|found| PathMatch::Regex(found.value));
-        let headers = self
-            .conditions(section, "headers", parse_matched_header_name)
-            .into_iter();
+        let headers = self.conditions(section, "headers", parse_matched_header_name);
+        let headers = headers.into_iter();
         let query = self.conditions(section, "query", parse_field_text).into_iter();
         RouteMatch {
             path: exact.or(prefix).or(start).or(regex).unwrap_or_default(),

@@ -84,9 +84,7 @@ impl RouteReader<'_> {
     fn read_cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
         let origins = self.read_cors_origins(section);
         let methods = section.values("methods", parse_method).map(Spanned::into_values);
-        let headers = section
-            .values("headers", parse_header_name)
-            .map(Spanned::into_values);
+        let headers = section.values("headers", parse_header_name);
         let exposed = section.list_of("exposed_headers", parse_header_name);
         let credentials = section.read_optional_spanned(&keys::CORS_ALLOW_CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
@@ -99,7 +97,7 @@ impl RouteReader<'_> {
         Some(CorsConfig {
             origins,
             methods: methods.unwrap_or_else(|| DEFAULT_CORS_METHODS.to_vec()),
-            headers,
+            headers: headers.map(Spanned::into_values),
             exposed_headers: exposed,
             credentials: credentials.is_some_and(|found| found.value),
             max_age: section.read_optional(&keys::CORS_MAX_AGE),
@@ -162,15 +160,12 @@ impl RouteReader<'_> {
                 .error(&section.at, "the IP restriction is empty", remedy);
         }
         let restricts = !(allow.is_empty() && deny.is_empty());
+        let default_message = "Your IP address is not allowed".to_owned();
         restricts.then_some(IpRestriction {
             allow,
             deny,
             status: section.value_or("status", parse_error_status, StatusCode::FORBIDDEN),
-            message: section.value_or(
-                "message",
-                parse_single_line_message,
-                "Your IP address is not allowed".to_owned(),
-            ),
+            message: section.value_or("message", parse_single_line_message, default_message),
         })
     }
 

@@ -67,9 +67,8 @@ impl RouteReader<'_> {
         if !section.has("status") {
             section.require("name", "set it to the name of an upstream, or set `status`");
         } else if section.has("request_headers") {
-            let at = section.locate("request_headers");
             let problem = "cannot be combined with `status`, which forwards nothing";
-            self.report.error(&at, problem, "remove it");
+            section.reject("request_headers", problem, "remove it");
         }
         section.finish();
         upstreams.extend(name.clone());
@@ -89,9 +88,8 @@ impl RouteReader<'_> {
         section: &mut Section<'_>,
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Vec<Mirror> {
-        let elements = section
-            .values_or_sections("mirror", parse_name)
-            .unwrap_or_default();
+        let elements = section.values_or_sections("mirror", parse_name);
+        let elements = elements.unwrap_or_default();
         let at = section.locate("mirror");
         check_count(self.report, &at, elements.len(), MIRRORS_MAX, "mirrors");
         let mirror = |element| {
@@ -111,10 +109,7 @@ impl RouteReader<'_> {
                 share_permille,
             })
         };
-        elements
-            .into_iter()
-            .take(MIRRORS_MAX)
-            .filter_map(mirror)
-            .collect()
+        let elements = elements.into_iter().take(MIRRORS_MAX);
+        elements.filter_map(mirror).collect()
     }
 }
