@@ -59,13 +59,11 @@ pub(crate) enum TransportError {
 impl UpstreamError {
     /// Returns whether the upstream ended the exchange, possibly after it had processed the request.
     pub(crate) fn may_have_been_processed(&self) -> bool {
-        matches!(
-            self,
-            Self::InvalidResponse
-                | Self::ConnectionBroken(
-                    TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_)
-                )
-        )
+        use TransportError::{Closed, Http2, Io};
+        match self {
+            Self::ConnectionBroken(error) => matches!(error, Closed | Io(_) | Http2(_)),
+            _ => matches!(self, Self::InvalidResponse),
+        }
     }
 
     /// Returns the failure's label for metrics, or `None` if the client caused it.
@@ -145,12 +143,8 @@ impl RequestLossReason {
 }
 
 fn is_reset(error: &io::Error) -> bool {
-    let reset = [
-        io::ErrorKind::ConnectionReset,
-        io::ErrorKind::BrokenPipe,
-        io::ErrorKind::ConnectionAborted,
-        io::ErrorKind::UnexpectedEof,
-    ];
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    let reset = [ConnectionReset, BrokenPipe, ConnectionAborted, UnexpectedEof];
     reset.contains(&error.kind())
 }
 

@@ -43,10 +43,7 @@ impl Timeouts {
 
     /// Applies the `idle_timeout` of a route. Zero disables it.
     pub(crate) fn set_idle_timeout(&mut self, timeout: Duration) {
-        self.idle = if timeout.is_zero() {
-            NO_IDLE_TIMEOUT
-        } else {
-            timeout
-        };
+        let is_disabled = timeout.is_zero();
+        self.idle = if is_disabled { NO_IDLE_TIMEOUT } else { timeout };
     }
 }

@@ -400,10 +400,8 @@ impl ProxyMetrics {
             let action = actions.get(route);
             action.is_some_and(|it| upstream.is_empty() || it.forwards().any(|to| to.upstream == *upstream))
         };
-        let mut removed = self
-            .removed_route_totals
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let removed = self.removed_route_totals.lock();
+        let mut removed = removed.unwrap_or_else(PoisonError::into_inner);
         for tally in self.routes.retain(is_current) {
             tally.shards().for_each(|shard| removed.add(shard));
         }
@@ -485,10 +483,8 @@ impl ProxyMetrics {
             add_all(&mut sum.refused, &shard.rejected);
             add_all(&mut sum.transport_failures, &shard.transport_failures);
         }
-        let removed = self
-            .removed_route_totals
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let removed = self.removed_route_totals.lock();
+        let removed = removed.unwrap_or_else(PoisonError::into_inner);
         sum.routes = self.routes.map_shards_per_key(|(route, upstream), shards| {
             let mut stats = RouteStats {
                 route: route.clone(),

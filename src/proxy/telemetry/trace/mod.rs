@@ -55,10 +55,8 @@ impl RequestTracer {
             KeyValue::new("service.instance.id", config.node_id.to_string()),
             KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         ];
-        let resource = Resource::builder()
-            .with_service_name(service_name())
-            .with_attributes(attributes)
-            .build();
+        let resource = Resource::builder().with_service_name(service_name());
+        let resource = resource.with_attributes(attributes).build();
         let is_failing = AtomicBool::new(false);
         let provider = SdkTracerProvider::builder()
             // Requests are sampled before their span is created.
@@ -184,9 +182,8 @@ impl RequestSpan {
         ];
         self.span.set_attributes(attributes.into_iter().flatten());
         if status >= StatusCode::INTERNAL_SERVER_ERROR {
-            self.span.set_status(Status::error(
-                outcome.rejection_reason.clone().unwrap_or_default(),
-            ));
+            let reason = outcome.rejection_reason.clone().unwrap_or_default();
+            self.span.set_status(Status::error(reason));
         }
         self.span.end();
     }

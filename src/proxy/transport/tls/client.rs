@@ -78,11 +78,8 @@ impl ClientTls {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified_key(&key)?)))
             }
         };
-        config.alpn_protocols = if options.offers_http2 {
-            vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()]
-        } else {
-            vec![ALPN_HTTP11.to_vec()]
-        };
+        let http2 = options.offers_http2.then(|| ALPN_HTTP2.to_vec());
+        config.alpn_protocols = http2.into_iter().chain([ALPN_HTTP11.to_vec()]).collect();
         let connector = TlsConnector::from(Arc::new(config));
         Ok(Some(Self {
             connector,
@@ -112,10 +109,8 @@ impl ClientTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let connector = self.connector.with_alpn(vec![ALPN_HTTP11.to_vec()]);
-        connector
-            .connect(server_name(host)?, stream)
-            .await
-            .map_err(explain_io)
+        let connected = connector.connect(server_name(host)?, stream).await;
+        connected.map_err(explain_io)
     }
 }
 

@@ -165,9 +165,8 @@ impl FilePoller {
     }
 
     fn expiry_warnings(&self) -> MutexGuard<'_, ExpiryWarnings> {
-        self.expiry_warnings
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        let warnings = self.expiry_warnings.lock();
+        warnings.unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -30,20 +30,16 @@ impl UploadAfterResponse {
         let mut stalled_for = Duration::ZERO;
         loop {
             let frames = self.progress.frame_count();
-            let left = self
-                .deadline
-                .map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if timeout(left.unwrap_or(interval).min(interval), ended.as_mut())
-                .await
-                .is_ok()
-            {
+            let time_until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
+            let left = self.deadline.map(time_until);
+            let wait = left.unwrap_or(interval).min(interval);
+            if timeout(wait, ended.as_mut()).await.is_ok() {
                 return true;
             }
-            stalled_for = if self.progress.frame_count() == frames {
-                stalled_for + interval
-            } else {
-                Duration::ZERO
-            };
+            stalled_for += interval;
+            if self.progress.frame_count() != frames {
+                stalled_for = Duration::ZERO;
+            }
             let is_ignored = self.is_rejected_by_server && !self.progress.awaits_client();
             let stall_max = if is_ignored { interval } else { self.idle_timeout };
             if stalled_for >= stall_max || left.is_some_and(|left| left <= interval) {

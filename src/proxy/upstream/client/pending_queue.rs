@@ -13,10 +13,10 @@ pub(crate) struct PendingQueue {
 }
 
 impl PendingQueue {
-    pub(crate) fn new(waiting_max: u32) -> Rc<Self> {
+    pub(crate) fn new(waiters_max: u32) -> Rc<Self> {
         Rc::new(Self {
             waiter_count: Cell::new(0),
-            waiters_max: waiting_max,
+            waiters_max,
             capacity_freed: Notify::new(),
         })
     }

@@ -44,11 +44,8 @@ impl UpstreamSocket {
     /// Whether the server has acknowledged no byte of the last request. The result is reliable only after a FIN or a response,
     /// because TCP delays acknowledgments and the kernel ignores the acknowledgment in a reset.
     pub(crate) fn is_request_undelivered(&self) -> bool {
-        let unacked = if self.is_tcp {
-            self.socket.unacked_bytes()
-        } else {
-            Some(0)
-        };
+        let Self { socket, is_tcp, .. } = self;
+        let unacked = if *is_tcp { socket.unacked_bytes() } else { Some(0) };
         !self.is_aborted && unacked.is_some_and(|unacked| unacked >= self.request_bytes)
     }
 
@@ -63,12 +60,8 @@ impl UpstreamSocket {
 }
 
 impl AsyncRead for UpstreamSocket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_read(cx, buf)
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().socket).poll_read(cx, buf)
     }
 }
 

@@ -87,9 +87,8 @@ impl EndpointSet {
             return is_first;
         }
         let slow_start_at = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
-        let first = self
-            .members
-            .partition_point(|it| it.endpoint.target_index < target);
+        let is_before_target = |member: &EndpointEntry| member.endpoint.target_index < target;
+        let first = self.members.partition_point(is_before_target);
         let end = first + self.members.iter().filter(is_of_target).count();
         let previous = self.members.drain(first..end);
         let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved_address, it)).collect();

@@ -29,18 +29,18 @@ impl Health {
 
     /// Records a check, and returns whether the health changed. The first check alone decides the initial state.
     pub(crate) fn record_check(&mut self, passed: bool, config: &HealthConfig) -> bool {
+        let was_checked = std::mem::replace(&mut self.has_been_checked, true);
         if passed == self.is_healthy {
             self.contrary_check_streak = 0;
-            self.has_been_checked = true;
             return false;
         }
         self.contrary_check_streak += 1;
-        let needed = match (self.has_been_checked, self.is_healthy) {
+        let needed = match (was_checked, self.is_healthy) {
             (false, _) => 1,
             (true, true) => config.unhealthy_after,
             (true, false) => config.healthy_after,
         };
-        self.has_been_checked = true;
+
         if self.contrary_check_streak < needed {
             return false;
         }

@@ -28,10 +28,8 @@ impl RetryBudget {
         let share = in_flight.saturating_mul(u64::from(self.retry_ratio_permille)) / 1000;
         let max = share.max(u64::from(self.retries_min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
-        self.active_retries
-            .fetch_update(Relaxed, Relaxed, increment)
-            .ok()?;
-        Some(RetryPermit(self))
+        let acquired = self.active_retries.fetch_update(Relaxed, Relaxed, increment);
+        acquired.ok().map(|_| RetryPermit(self))
     }
 }
 

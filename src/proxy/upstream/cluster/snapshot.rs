@@ -92,9 +92,8 @@ impl EndpointSnapshot {
             if panic {
                 return full;
             }
-            let age = state
-                .slow_start_began_at
-                .map(|at| now.saturating_duration_since(at));
+            let began_at = state.slow_start_began_at;
+            let age = began_at.map(|at| now.saturating_duration_since(at));
             match age.filter(|age| *age < slow_start) {
                 None => full,
                 Some(age) => {

@@ -140,19 +140,14 @@ impl UpstreamState {
         let identity = tls.certificate.as_ref().zip(tls.key.as_ref());
         let options = ClientTlsOptions {
             trust,
-            identity: identity.map(|(cert, key)| ClientIdentity {
-                cert_path: cert,
-                key_path: key,
-            }),
+            identity: identity.map(|(cert_path, key_path)| ClientIdentity { cert_path, key_path }),
             offers_http2: self.config.protocol != UpstreamProtocol::Http1,
         };
         let known = self.tls.load();
         let loaded = ClientTls::load_if_changed(&options, known.as_deref())?;
-        let is_new = loaded.is_some();
-        if is_new {
-            self.tls.store(loaded.map(Arc::new));
-        }
-        Ok(is_new)
+        let Some(loaded) = loaded else { return Ok(false) };
+        self.tls.store(Some(Arc::new(loaded)));
+        Ok(true)
     }
 
     /// Returns the TLS connector for `https` targets.
@@ -217,10 +212,8 @@ impl UpstreamState {
 
     /// Requests in flight from all workers.
     pub(crate) fn requests_in_flight(&self) -> u64 {
-        self.counters
-            .iter()
-            .map(|worker| worker.requests_in_flight.get())
-            .sum()
+        let workers = self.counters.iter();
+        workers.map(|worker| worker.requests_in_flight.get()).sum()
     }
 
     /// Returns the upstream's statistics.

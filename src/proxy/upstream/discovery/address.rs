@@ -63,12 +63,10 @@ pub(crate) fn from_srv(
         let ranked = |socket: &SocketAddr| EndpointAddress::new(*socket, target.priority, &is_routable);
         let addresses: Vec<_> = target.addresses.iter().map(ranked).collect();
         let routable = addresses.iter().filter(|address| address.is_routable()).count();
+        let unroutable = addresses.len() - routable;
         for address in &addresses {
-            let count = if address.is_routable() {
-                routable
-            } else {
-                addresses.len() - routable
-            } as f64;
+            let is_reachable = address.is_routable();
+            let count = if is_reachable { routable } else { unroutable } as f64;
             let shares = priorities.entry(address.priority).or_default();
             let share = shares.entry(address.socket).or_default();
             *share = (share.0 + f64::from(target.weight) / count, share.1 + 1.0 / count);

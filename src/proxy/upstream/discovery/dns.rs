@@ -52,9 +52,8 @@ impl LookupSchedule {
 
     /// Returns the delay after a failure. It backs off exponentially, so that a failing name server can recover.
     fn delay_after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
-        let pause = self
-            .ttl_min
-            .saturating_mul(1 << self.consecutive_failures.min(16));
+        let factor = 1 << self.consecutive_failures.min(16);
+        let pause = self.ttl_min.saturating_mul(factor);
         self.consecutive_failures = self.consecutive_failures.saturating_add(1);
         let pause = pause.min(self.ttl_max);
         // Jitter spreads the retries of names that failed together.
@@ -76,10 +75,9 @@ pub(crate) struct DnsAnswers {
 /// Returns the index and host name of each target that needs DNS resolution.
 pub(crate) fn dns_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
-    targets
-        .filter(|(_, target)| target.service.is_none())
-        .map(|(index, target)| (index, target.host.as_str()))
-        .filter(|(_, host)| host.parse::<IpAddr>().is_err())
+    let targets = targets.filter(|(_, target)| target.service.is_none());
+    let hosts = targets.map(|(index, target)| (index, target.host.as_str()));
+    hosts.filter(|(_, host)| host.parse::<IpAddr>().is_err())
 }
 
 /// Resolves `name` repeatedly until the future is dropped, and updates the addresses of `target` in `state`.

@@ -59,10 +59,10 @@ pub(crate) async fn watch_services(
 ) {
     let mut targets = Vec::new();
     for state in &states {
-        for (target, service) in service_targets(&state.config) {
+        for (target_index, service) in service_targets(&state.config) {
             targets.push(ServiceTarget {
                 state: Arc::clone(state),
-                target_index: target,
+                target_index,
                 service_name: service.to_owned(),
                 addresses: None,
             });

@@ -101,15 +101,12 @@ pub(crate) fn pick_least_request(
         if cost(b, a) < cost(a, b) { b } else { a }
     };
     let (a, b) = pick_two_at_random(usable, rng)?;
+    let candidates = usable.iter().copied();
     match (fits(a), fits(b)) {
         (true, true) => Some(lighter(a, b)),
         (true, false) => Some(a),
         (false, true) => Some(b),
-        (false, false) => usable
-            .iter()
-            .copied()
-            .filter(|&index| fits(index))
-            .reduce(lighter),
+        (false, false) => candidates.filter(|&index| fits(index)).reduce(lighter),
     }
 }
 

@@ -156,10 +156,9 @@ impl WorkerUpstream {
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
     pub(crate) fn close_idle_connections(&self, idle_ticks_max: u32) {
-        let view = self.view.borrow();
-        view.pools
-            .iter()
-            .for_each(|pool| pool.close_idle_connections(idle_ticks_max));
+        for pool in &self.view.borrow().pools {
+            pool.close_idle_connections(idle_ticks_max);
+        }
     }
 
     /// Returns this worker's counters for the upstream.
@@ -215,10 +214,8 @@ impl WorkerUpstream {
             let Some(pool) = pool.filter(|pool| !tried.contains(pool)) else {
                 break;
             };
-            let connecting = connect_socket(
-                &self.state.config.targets[pool.endpoint.target_index],
-                pool.endpoint.address,
-            );
+            let target = &self.state.config.targets[pool.endpoint.target_index];
+            let connecting = connect_socket(target, pool.endpoint.address);
             let connecting = tokio::time::timeout(self.state.config.connect_timeout, connecting);
             error = match connecting.await {
                 Ok(Ok(stream)) => {

@@ -111,9 +111,8 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
         HttpVersion::Http1 => {
             // Tolerate a space before a colon and folded header lines, which some servers send (RFC 9112 §5.1, §5.2).
             let mut builder = http1::Builder::new();
-            builder
-                .allow_spaces_after_header_name_in_responses(true)
-                .allow_obsolete_multiline_headers_in_responses(true);
+            builder.allow_spaces_after_header_name_in_responses(true);
+            builder.allow_obsolete_multiline_headers_in_responses(true);
             let (mut sender, connection) = builder.handshake(stream).await?;
             connections.spawn_local(connection);
             sender.send_request(request).await?

@@ -34,14 +34,9 @@ impl ConnectPermit {
     }
 
     async fn connect_without_timeout(mut self) -> Result<Lease, UpstreamError> {
-        let endpoint = &self.pool.endpoint;
-        let (stream, protocol) = connect_and_negotiate(
-            &self.pool.upstream_state,
-            endpoint.target_index,
-            endpoint.address,
-            self.required_version,
-        )
-        .await?;
+        let (state, endpoint) = (&self.pool.upstream_state, &self.pool.endpoint);
+        let (target, address) = (endpoint.target_index, endpoint.address);
+        let (stream, protocol) = connect_and_negotiate(state, target, address, self.required_version).await?;
         let counter = self.take_count_guard();
         match protocol {
             HttpVersion::Http1 => Ok(self.lease_http1(Http1Connection::new(stream, counter))),
@@ -91,15 +86,11 @@ pub(crate) async fn connect_and_negotiate(
 ) -> Result<(UpstreamStream, HttpVersion), UpstreamError> {
     let protocol = state.targets[target].http_version;
     let config = &state.config.targets[target];
-    let stream = UpstreamSocket::new(
-        Socket(connect_socket(config, address).await?),
-        config.unix_path().is_none(),
-    );
+    let socket = Socket(connect_socket(config, address).await?);
+    let stream = UpstreamSocket::new(socket, config.unix_path().is_none());
     if !config.tls {
-        return Ok((
-            MaybeTlsStream::Plain(stream),
-            protocol.unwrap_or(HttpVersion::Http1),
-        ));
+        let version = protocol.unwrap_or(HttpVersion::Http1);
+        return Ok((MaybeTlsStream::Plain(stream), version));
     }
     let tls_error = |why| UpstreamError::TlsHandshake(io::Error::other(why));
     let tls = state.tls().ok_or_else(|| tls_error("TLS is not initialized"))?;

@@ -236,14 +236,12 @@ impl ConnectPermit {
             pool.is_opening_http2.set(true);
         }
 
+        let count_guard = ConnectionCountGuard::new(&pool.open_connection_count, &pool.queue);
         Self {
             pool: Rc::clone(pool),
             required_version: protocol,
             may_be_http2: is_shared,
-            count_guard: Some(ConnectionCountGuard::new(
-                &pool.open_connection_count,
-                &pool.queue,
-            )),
+            count_guard: Some(count_guard),
         }
     }
 

@@ -97,9 +97,8 @@ impl Lease {
 
     /// Returns the connection on which the request is sent.
     pub(crate) fn connection(&self) -> &Connection {
-        self.connection
-            .as_ref()
-            .expect("only giving it back takes it away")
+        let connection = self.connection.as_ref();
+        connection.expect("only giving it back takes it away")
     }
 
     /// Whether the request body is still being sent.
@@ -202,9 +201,8 @@ impl Connection {
 impl Drop for Lease {
     fn drop(&mut self) {
         let pool = &self.pool;
-        pool.counters()
-            .requests_in_flight
-            .sub(u64::from(self.is_counted_in_flight));
+        let in_flight = &pool.counters().requests_in_flight;
+        in_flight.sub(u64::from(self.is_counted_in_flight));
         if pool.tracks_requests_in_flight() {
             pool.endpoint.requests_in_flight.fetch_sub(1, Relaxed);
         }
@@ -212,9 +210,8 @@ impl Drop for Lease {
             connection.active_streams.set(connection.active_streams.get() - 1);
             connection.idle_since_tick.set(pool.tick_clock.now());
             let idle_max = pool.upstream_state.config.idle_connection_timeout;
-            connection
-                .idle_deadline
-                .set(idle_max.map(|idle_max| Instant::now() + idle_max));
+            let idle_deadline = idle_max.map(|idle_max| Instant::now() + idle_max);
+            connection.idle_deadline.set(idle_deadline);
             pool.queue.wake_one();
         }
     }

@@ -63,12 +63,9 @@ fn has_connection_auth_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
     let scheme = |value: &[u8]| {
         let mut words = value.split(|&byte| matches!(byte, b' ' | b','));
         let scheme = words.next().unwrap_or_default();
-        CONNECTION_AUTH_SCHEMES
-            .iter()
-            .any(|known| scheme.eq_ignore_ascii_case(known.as_bytes()))
+        let is_scheme = |known: &&str| scheme.eq_ignore_ascii_case(known.as_bytes());
+        CONNECTION_AUTH_SCHEMES.iter().any(is_scheme)
     };
-    headers
-        .get_all(field)
-        .iter()
-        .any(|value| scheme(value.as_bytes()))
+    let values = headers.get_all(field);
+    values.iter().any(|value| scheme(value.as_bytes()))
 }

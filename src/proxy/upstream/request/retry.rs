@@ -128,7 +128,7 @@ impl<'r> RequestAttempts<'r> {
         let is_upgrade = has_header(request.headers(), &header::UPGRADE);
         // HTTP/2 has no connection-based authentication either.
         let authenticates = has_connection_auth(request.headers());
-        let is_auto_protocol = config.protocol == UpstreamProtocol::Auto;
+        let needs_http1 = (is_upgrade || authenticates) && config.protocol == UpstreamProtocol::Auto;
         Self {
             upstream,
             params,
@@ -140,8 +140,7 @@ impl<'r> RequestAttempts<'r> {
             retry_count: 0,
             tried: TriedEndpoints::default(),
             needs_new_conn: false,
-            required_version: ((is_upgrade || authenticates) && is_auto_protocol)
-                .then_some(HttpVersion::Http1),
+            required_version: needs_http1.then_some(HttpVersion::Http1),
             has_connection_auth: authenticates,
             permit: None,
             has_response: false,
@@ -277,10 +276,8 @@ impl<'r> RequestAttempts<'r> {
             Err(error) => {
                 pool.record_failure();
                 self.tried.add_unreachable(&pool);
-                let started = self.params.started_at;
-                let is_free = self
-                    .upstream
-                    .is_exempt_from_attempt_limit(&self.tried, &error, started);
+                let (upstream, started) = (self.upstream, self.params.started_at);
+                let is_free = upstream.is_exempt_from_attempt_limit(&self.tried, &error, started);
                 self.attempts_left += u32::from(is_free && self.config().retries.tries > 1);
                 if !error.is_connect_failure() || self.attempts_left == 0 {
                     return Err(error);
@@ -501,9 +498,8 @@ impl<'r> RequestAttempts<'r> {
 fn is_idle_408_response(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
     let progress = lease.upload_progress();
     let waits_for_client = progress.is_some_and(BodyProgress::awaits_client);
-    response.status() == StatusCode::REQUEST_TIMEOUT
-        && has_connection_close(response.headers())
-        && !waits_for_client
+    let is_timeout = response.status() == StatusCode::REQUEST_TIMEOUT;
+    is_timeout && has_connection_close(response.headers()) && !waits_for_client
 }
 
 fn retries_on_status(config: &UpstreamConfig) -> bool {

@@ -43,9 +43,8 @@ impl Body for Http1Body {
         let Self { shared, body, .. } = self.get_mut();
         let mut shared = shared.borrow_mut();
         loop {
-            let next = body
-                .next(&mut shared.read_buffer.bytes)
-                .map_err(io::Error::from)?;
+            let unread = &mut shared.read_buffer.bytes;
+            let next = body.next(unread).map_err(io::Error::from)?;
             if body.is_done() {
                 shared.read_buffer.end_message();
             }

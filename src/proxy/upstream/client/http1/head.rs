@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use http::header::{CONNECTION, Entry};
-use http::{HeaderMap, HeaderName, Request, Response, Version};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
 use crate::protocol::headers::writer::{ADDED_HEADERS_CAPACITY_BYTES, HeaderLines, is_inspected_header};
@@ -56,10 +56,8 @@ pub(super) fn take_response_head(
     }
     let status = head.status()?;
     *response.status_mut() = status;
-    keep_reason_phrase(
-        &mut response,
-        head.start_line().get(REASON_PHRASE_OFFSET..).unwrap_or_default(),
-    );
+    let reason = head.start_line().get(REASON_PHRASE_OFFSET..);
+    keep_reason_phrase(&mut response, reason.unwrap_or_default());
     let is_bodiless = is_head || has_no_content(status);
     match lines.filter(|_| !status.is_informational()) {
         Some(lines) => split_parsed_and_raw_headers(&head, is_bodiless, response.headers_mut(), lines)?,
@@ -85,9 +83,8 @@ fn split_parsed_and_raw_headers(
         // Framing headers are discarded, because the connection to the client adds its own framing.
         b"content-length" | b"transfer-encoding" if !is_bodiless => Some(HeaderDestination::Discard),
         // Any other value may name a hop-by-hop header, which must then be removed.
-        b"connection" => value
-            .eq_ignore_ascii_case(b"keep-alive")
-            .then_some(HeaderDestination::Discard),
+        b"connection" if value.eq_ignore_ascii_case(b"keep-alive") => Some(HeaderDestination::Discard),
+        b"connection" => None,
         _ if is_inspected_header(name) => Some(HeaderDestination::HeaderMap),
         _ => Some(HeaderDestination::SerializedLines),
     })?;
@@ -101,10 +98,9 @@ fn split_parsed_and_raw_headers(
 
 /// Removes the usual `Connection: keep-alive`, so that later steps find no hop-by-hop header to examine.
 fn remove_keep_alive(headers: &mut HeaderMap) {
+    let is_keep_alive = |line: &HeaderValue| line.as_bytes().eq_ignore_ascii_case(b"keep-alive");
     if let Entry::Occupied(lines) = headers.entry(CONNECTION)
-        && lines
-            .iter()
-            .all(|line| line.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
+        && lines.iter().all(is_keep_alive)
     {
         lines.remove();
     }

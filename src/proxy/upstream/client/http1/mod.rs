@@ -63,11 +63,9 @@ impl Http1Connection {
     /// Whether the connection cannot be reused: the server has closed it, or has sent unsolicited data.
     pub(crate) fn is_unusable(&self) -> bool {
         let mut shared = self.0.borrow_mut();
-        shared.is_closing
-            || !shared.read_buffer.bytes.is_empty()
-            || shared
-                .poll_read_response_start(&mut Context::from_waker(Waker::noop()))
-                .is_ready()
+        let mut cx = Context::from_waker(Waker::noop());
+        let has_unread_bytes = !shared.read_buffer.bytes.is_empty();
+        shared.is_closing || has_unread_bytes || shared.poll_read_response_start(&mut cx).is_ready()
     }
 
     /// Waits until the last exchange has ended. Returns whether the connection can be reused.
@@ -103,13 +101,9 @@ impl Http1Connection {
     ) -> Exchange {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
+        let upload = Upload::begin_request(head, &options.extra_header_lines, body, &mut shared.write_buffer);
         Exchange {
-            upload: Some(Upload::begin_request(
-                head,
-                &options.extra_header_lines,
-                body,
-                &mut shared.write_buffer,
-            )),
+            upload: Some(upload),
             is_head_request: head.method() == Method::HEAD,
             interim_responder: options.interim_responder.clone(),
             header_lines: options.allows_raw_response_headers.then(HeaderLines::new),
@@ -201,10 +195,8 @@ impl Exchange {
                 shared.read_buffer.end_message();
             }
             if let Some(upload) = self.upload.take() {
-                shared.upload_task = Some(tokio::task::spawn_local(upload::finish_upload(
-                    upload,
-                    Rc::clone(&self.shared),
-                )));
+                let finishing = upload::finish_upload(upload, Rc::clone(&self.shared));
+                shared.upload_task = Some(tokio::task::spawn_local(finishing));
             }
             let content = Http1Body::new(&self.shared, body, self.header_lines.take());
             return Poll::Ready(Ok(response.map(|()| content)));

@@ -138,8 +138,7 @@ impl SharedIo {
 
     /// Whether the server has acknowledged no byte of the last request.
     pub(super) fn is_request_undelivered(&mut self) -> bool {
-        self.stream
-            .as_mut()
-            .is_some_and(|(stream, _)| stream.socket_mut().is_request_undelivered())
+        let stream = self.stream.as_mut();
+        stream.is_some_and(|(stream, _)| stream.socket_mut().is_request_undelivered())
     }
 }

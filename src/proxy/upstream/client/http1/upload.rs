@@ -70,9 +70,8 @@ impl Upload {
                     break;
                 };
                 let is_last = self.body.is_end_stream();
-                let put = self
-                    .encoder
-                    .encode(frame.transpose()?, is_last, &mut shared.write_buffer);
+                let frame = frame.transpose()?;
+                let put = self.encoder.encode(frame, is_last, &mut shared.write_buffer);
                 put.map_err(|_| TransportError::BodyTooShort)?;
             }
             ready!(shared.poll_flush(cx))?;

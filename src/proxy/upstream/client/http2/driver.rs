@@ -58,7 +58,7 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     io: T,
 ) -> Result<(RequestSender, Driver<T>), h2::Error> {
     let recv_bodies = Rc::<ConnectionRecvBodies>::default();
-    let (requests, mut connection) = Builder::new()
+    let (h2_sender, mut connection) = Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_RECV_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_RECV_WINDOW_BYTES)
@@ -82,13 +82,11 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
         recv_bodies: Rc::clone(&recv_bodies),
         keepalive,
     };
-    Ok((
-        RequestSender {
-            h2_sender: requests,
-            recv_bodies,
-        },
-        driver,
-    ))
+    let sender = RequestSender {
+        h2_sender,
+        recv_bodies,
+    };
+    Ok((sender, driver))
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
