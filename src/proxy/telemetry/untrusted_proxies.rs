@@ -50,12 +50,11 @@ impl UntrustedProxyDetector {
     /// Returns the address of a probable untrusted proxy, if there is enough evidence. A detection resets the evidence.
     pub(crate) fn detect(&self, totals: TrafficTotals, now: UnixMillis) -> Option<IpAddr> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let forwarded = totals
-            .untrusted_forwarded_requests
-            .saturating_sub(state.totals_at_window_start.untrusted_forwarded_requests);
-        let direct = totals
-            .direct_connections
-            .saturating_sub(state.totals_at_window_start.direct_connections);
+        let growth = |count: fn(&TrafficTotals) -> u64| {
+            count(&totals).saturating_sub(count(&state.totals_at_window_start))
+        };
+        let forwarded = growth(|totals| totals.untrusted_forwarded_requests);
+        let direct = growth(|totals| totals.direct_connections);
         let found = state.suspected_proxy.filter(|(_, is_certain)| {
             forwarded >= FORWARDED_REQUESTS_MIN && (*is_certain || forwarded >= direct)
         });

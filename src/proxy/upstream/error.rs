@@ -68,19 +68,17 @@ impl UpstreamError {
 
     /// Returns the failure's label for metrics, or `None` if the client caused it.
     pub(crate) fn failure_label(&self) -> Option<UpstreamFailure> {
-        match self {
-            Self::NameUnresolved(_) => Some(UpstreamFailure::Unresolved),
-            Self::Connect(_) => Some(UpstreamFailure::Connect),
-            Self::TlsHandshake(_) => Some(UpstreamFailure::TlsHandshake),
-            Self::ConnectTimeout => Some(UpstreamFailure::ConnectTimeout),
-            Self::NoConnectionCapacity | Self::LocalResourcesExhausted(_) => {
-                Some(UpstreamFailure::Overloaded)
-            }
-            Self::ResponseTimeout => Some(UpstreamFailure::ResponseTimeout),
-            Self::TotalTimeout => Some(UpstreamFailure::TotalTimeout),
-            Self::ConnectionBroken(_) | Self::InvalidResponse => Some(UpstreamFailure::Broken),
-            Self::ClientStalled | Self::ClientGone | Self::BodyTooLarge => None,
-        }
+        Some(match self {
+            Self::NameUnresolved(_) => UpstreamFailure::Unresolved,
+            Self::Connect(_) => UpstreamFailure::Connect,
+            Self::TlsHandshake(_) => UpstreamFailure::TlsHandshake,
+            Self::ConnectTimeout => UpstreamFailure::ConnectTimeout,
+            Self::NoConnectionCapacity | Self::LocalResourcesExhausted(_) => UpstreamFailure::Overloaded,
+            Self::ResponseTimeout => UpstreamFailure::ResponseTimeout,
+            Self::TotalTimeout => UpstreamFailure::TotalTimeout,
+            Self::ConnectionBroken(_) | Self::InvalidResponse => UpstreamFailure::Broken,
+            Self::ClientStalled | Self::ClientGone | Self::BodyTooLarge => return None,
+        })
     }
 
     /// Classifies a failure to connect to `address`.
@@ -120,12 +118,11 @@ pub(crate) enum RequestLossReason {
 impl RequestLossReason {
     /// Classifies `error`. Returns `None` if the request failed for a reason other than being lost.
     pub(super) fn from_error(error: &UpstreamError) -> Option<Self> {
+        use TransportError::{Closed, Http2, Io};
         match error {
-            UpstreamError::ConnectionBroken(TransportError::Closed) => Some(Self::Unknown),
-            UpstreamError::ConnectionBroken(TransportError::Io(error)) => {
-                is_reset(error).then_some(Self::Unknown)
-            }
-            UpstreamError::ConnectionBroken(TransportError::Http2(error)) => Self::from_h2(error),
+            UpstreamError::ConnectionBroken(Closed) => Some(Self::Unknown),
+            UpstreamError::ConnectionBroken(Io(error)) => is_reset(error).then_some(Self::Unknown),
+            UpstreamError::ConnectionBroken(Http2(error)) => Self::from_h2(error),
             _ => None,
         }
     }

@@ -30,13 +30,10 @@ impl Timeouts {
 
     /// Applies a route's `response` and `total` timeouts, where they are set. Zero disables a timeout.
     pub(crate) fn with_overrides(self, response: Option<Duration>, total: Option<Duration>) -> Self {
-        let resolve = |timeout: Option<Duration>, default| match timeout {
-            Some(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),
-            None => default,
-        };
+        let unless_zero = |timeout: Duration| (!timeout.is_zero()).then_some(timeout);
         Self {
-            response: resolve(response, self.response),
-            total: resolve(total, self.total),
+            response: response.map_or(self.response, unless_zero),
+            total: total.map_or(self.total, unless_zero),
             ..self
         }
     }

@@ -13,11 +13,9 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .custom_flags(libc::O_NONBLOCK)
-        .open(path)
+    let mut options = OpenOptions::new();
+    options.create(true).append(true);
+    options.custom_flags(libc::O_NONBLOCK).open(path)
 }
 
 /// Checks that [`open`] would succeed, without creating a file. Special files are not opened, because the reader of a pipe

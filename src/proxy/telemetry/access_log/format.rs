@@ -130,11 +130,8 @@ impl LogLine<'_> {
             line.push_str(itoa::Buffer::new().format(*hits));
         }
         push_field(line, " \"", self.model);
-        let _ = write!(
-            line,
-            "\" {},{},{},{}",
-            tokens.input, tokens.cache_read, tokens.cache_write, tokens.output
-        );
+        let (read, written) = (tokens.cache_read, tokens.cache_write);
+        let _ = write!(line, "\" {},{read},{written},{}", tokens.input, tokens.output);
         push_field(line, " ", self.estimated);
     }
 }

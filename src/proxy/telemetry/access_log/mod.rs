@@ -58,9 +58,8 @@ impl AccessLog {
             AccessLogPath::Stdout => QueuedOutput::start(OUTPUT_OPTIONS, output::duplicate_stdout()?),
             AccessLogPath::Stderr => QueuedOutput::start(OUTPUT_OPTIONS, io::stderr()),
             AccessLogPath::File(path) => {
-                QueuedOutput::start_reopenable(OUTPUT_OPTIONS, file::open(&path)?, move || {
-                    Some(file::open(&path))
-                })
+                let opened = file::open(&path)?;
+                QueuedOutput::start_reopenable(OUTPUT_OPTIONS, opened, move || Some(file::open(&path)))
             }
         };
         Ok(Some(Self::new(Arc::new(output?), format, config)))
@@ -252,6 +251,7 @@ impl AccessEntry {
         let field = |value: &'e Option<HeaderValue>| text(value.as_ref()?.as_bytes());
         let (limit, denial) = outcome.map_or((None, None), RequestOutcome::decision);
         let usage = outcome.and_then(|outcome| outcome.usage.as_deref());
+        let jwt_rejection = outcome.and_then(|outcome| outcome.jwt_rejection_reason);
         LogLine {
             time: self.time,
             request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
@@ -272,9 +272,7 @@ impl AccessEntry {
             limit,
             rule: denial.map(|denial| denial.rule.as_str()),
             window: denial.and_then(|denial| denial.window.as_deref()),
-            reason: denial
-                .map(|it| it.reason)
-                .or_else(|| outcome?.jwt_rejection_reason),
+            reason: denial.map(|denial| denial.reason).or(jwt_rejection),
             counted_by: outcome.and_then(|outcome| Some(outcome.rate_limit_identity.as_ref()?.rule.as_str())),
             counted: outcome.and_then(|outcome| text(outcome.rate_limit_identity.as_ref()?.value.as_bytes())),
             shadowed: outcome.map_or(&[], |outcome| outcome.denying_shadow_rules.as_slice()),

@@ -36,17 +36,12 @@ impl ServedCertificate {
         let leaf = chain.first().ok_or_else(missing)?;
         let parsed = parse(leaf).map_err(|reason| cert.invalid_cert_error(reason))?;
         let validity = parsed.tbs_certificate().validity();
-        let hosts = if hosts.is_empty() {
-            dns_names(&parsed)
-        } else {
-            hosts.to_vec()
-        };
-        let not_after = validity.not_after.to_unix_duration().as_secs();
+        let configured_hosts = (!hosts.is_empty()).then(|| hosts.to_vec());
         Ok(Self {
             key: cert.certified_key(key)?,
-            hosts,
+            hosts: configured_hosts.unwrap_or_else(|| dns_names(&parsed)),
             subject: parsed.tbs_certificate().subject().to_string(),
-            not_after_unix_seconds: not_after,
+            not_after_unix_seconds: validity.not_after.to_unix_duration().as_secs(),
         })
     }
 
@@ -93,10 +88,9 @@ impl SniResolver {
                 keys.push(Arc::clone(&certificate.key));
             }
         }
-        let first = Arc::clone(&served.first()?.key);
         Some(Self {
             certs_by_host: by_host,
-            default_cert: first,
+            default_cert: Arc::clone(&served.first()?.key),
         })
     }
 

@@ -67,11 +67,10 @@ impl ClientTls {
         if current.is_some_and(|current| current.files_digest == files_digest) {
             return Ok(None);
         }
-        let builder = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| TlsError::Setup(error.to_string()))?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier(options.trust, files.ca.as_ref())?);
+        let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let builder = builder.map_err(|error| TlsError::Setup(error.to_string()))?;
+        let verifier = verifier(options.trust, files.ca.as_ref())?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match files.identity {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => {
@@ -80,9 +79,8 @@ impl ClientTls {
         };
         let http2 = options.offers_http2.then(|| ALPN_HTTP2.to_vec());
         config.alpn_protocols = http2.into_iter().chain([ALPN_HTTP11.to_vec()]).collect();
-        let connector = TlsConnector::from(Arc::new(config));
         Ok(Some(Self {
-            connector,
+            connector: TlsConnector::from(Arc::new(config)),
             files_digest,
         }))
     }

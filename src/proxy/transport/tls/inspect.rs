@@ -140,8 +140,7 @@ impl TlsFileInspector {
             let report = |error: TlsError| self.report_error(key.setting_path.clone(), &error);
             file.private_key().map_err(report).ok()
         });
-        if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
-            (&cert_file, &key_file, &certificate, &private)
+        if let (Some(cert_file), Some(key_file), Some(_)) = (&cert_file, &key_file, certificate.and(private))
             && let Err(error) = ServedCertificate::new(cert_file, key_file, &[])
         {
             self.report_error(key.setting_path.clone(), &error);

@@ -66,15 +66,11 @@ impl PemFile {
                 return Ok(Self { path, text });
             }
         };
-        let mut text = Vec::new();
-        let read =
-            std::fs::File::open(&path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut text));
+        let (mut text, max) = (Vec::new(), FILE_BYTES_MAX);
+        let read = std::fs::File::open(&path).and_then(|file| file.take(max + 1).read_to_end(&mut text));
         match read {
-            Ok(length) if length as u64 <= FILE_BYTES_MAX => Ok(Self { path, text }),
-            Ok(_) => Err(TlsError::TooLarge {
-                path,
-                max: FILE_BYTES_MAX,
-            }),
+            Ok(length) if length as u64 <= max => Ok(Self { path, text }),
+            Ok(_) => Err(TlsError::TooLarge { path, max }),
             Err(source) => Err(TlsError::Read { path, source }),
         }
     }
@@ -138,20 +134,17 @@ impl PemFile {
     }
 
     fn parse_error(&self, source: PemError) -> TlsError {
-        match source {
-            PemError::MissingSectionEnd { end_marker } => {
-                self.invalid_cert_error(match printable_pem_label(&end_marker) {
-                    Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
-                    None => "missing `-----END` line".to_owned(),
-                })
-            }
-            PemError::IllegalSectionStart { .. } => {
-                self.invalid_cert_error("the `-----BEGIN` line does not end with `-----`".to_owned())
-            }
-            source => TlsError::Pem {
-                path: self.path.clone(),
-                source,
+        let path = self.path.clone();
+        let why = match source {
+            PemError::MissingSectionEnd { end_marker } => match printable_pem_label(&end_marker) {
+                Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
+                None => "missing `-----END` line".to_owned(),
             },
-        }
+            PemError::IllegalSectionStart { .. } => {
+                "the `-----BEGIN` line does not end with `-----`".to_owned()
+            }
+            source => return TlsError::Pem { path, source },
+        };
+        TlsError::Certificate { path, why }
     }
 }

@@ -163,8 +163,7 @@ impl PemFiles {
             };
             Ok((name, served))
         });
-        let (names, served): (Vec<_>, Vec<_>) =
-            served.collect::<Result<Vec<_>, TlsError>>()?.into_iter().unzip();
+        let (names, served): (Vec<_>, Vec<_>) = served.collect::<Result<_, TlsError>>()?;
         let expiries = served.iter().map(|one| one.not_after_unix_seconds);
         Ok(LoadedTls {
             config: self.server_config(section, &served)?,
@@ -183,9 +182,8 @@ impl PemFiles {
             TlsVersion::Tls12 => TLS12_AND_13,
             TlsVersion::Tls13 => TLS13_ONLY,
         };
-        let builder = ServerConfig::builder_with_provider(provider())
-            .with_protocol_versions(versions)
-            .map_err(|error| setup(&error))?;
+        let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions);
+        let builder = builder.map_err(|error| setup(&error))?;
         let builder = match self.client_verifier(section)? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),

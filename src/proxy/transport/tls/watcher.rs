@@ -90,8 +90,7 @@ impl TlsWatcher {
 
     /// Returns the TLS terminator of each listener, in configuration order.
     pub(crate) fn terminators(&self) -> impl Iterator<Item = Option<&Arc<TlsTerminator>>> {
-        let TlsListeners(listeners) = &self.listeners;
-        let listeners = listeners.iter();
+        let listeners = self.listeners.0.iter();
         listeners.map(|followed| followed.as_ref().map(|followed| &followed.terminator))
     }
 }
@@ -116,9 +115,8 @@ impl FilePoller {
             return Ok(None);
         }
         let (stop, stopped) = channel();
-        let run = move || self.run(&stopped);
         let builder = std::thread::Builder::new().name("weir-tls-files".to_owned());
-        builder.spawn(run)?;
+        builder.spawn(move || self.run(&stopped))?;
         Ok(Some(stop))
     }
 
@@ -138,12 +136,11 @@ impl FilePoller {
 
     fn publish_cert_metrics(&self) {
         let expiries = self.cert_expiries().into_iter();
-        let mut certificates: Vec<_> = expiries
-            .map(|(path, not_after)| CertificateInfo {
-                file: path.display().to_string(),
-                not_after,
-            })
-            .collect();
+        let certificates = expiries.map(|(path, not_after)| CertificateInfo {
+            file: path.display().to_string(),
+            not_after,
+        });
+        let mut certificates: Vec<_> = certificates.collect();
         // Listeners may share a file.
         certificates.sort();
         certificates.dedup_by(|a, b| a.file == b.file);
@@ -156,10 +153,8 @@ impl FilePoller {
     }
 
     fn warn_of_expiring_certs(&self, now: SystemTime) {
-        for (path, left) in self
-            .expiry_warnings()
-            .take_due_warnings(self.cert_expiries().iter(), now)
-        {
+        let (mut warnings, expiries) = (self.expiry_warnings(), self.cert_expiries());
+        for (path, left) in warnings.take_due_warnings(expiries.iter(), now) {
             log_expiry_warning(path, left);
         }
     }

@@ -118,13 +118,12 @@ impl EndpointSet {
         let Some(config) = &self.config.health else {
             return false;
         };
-        let slow_start = self.config.slow_start;
         let Some(member) = find_entry(&mut self.members, endpoint) else {
             return false;
         };
         let changed = member.health.record_check(passed, config);
         if changed && passed {
-            member.slow_start_began_at = (!slow_start.is_zero()).then_some(now);
+            member.slow_start_began_at = (!self.config.slow_start.is_zero()).then_some(now);
         }
         changed
     }

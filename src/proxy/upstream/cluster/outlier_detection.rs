@@ -37,18 +37,15 @@ impl Ejection {
 
     /// Ends the ejection if it has expired, and returns whether it did.
     pub(crate) fn try_readmit(&mut self, now: Instant) -> bool {
-        let is_over = self.ends_at.is_some_and(|until| until <= now);
-        if is_over {
-            self.readmitted_at = self.ends_at.take();
-        }
-        is_over
+        let ended_at = self.ends_at.take_if(|until| *until <= now);
+        self.readmitted_at = ended_at.or(self.readmitted_at);
+        ended_at.is_some()
     }
 }
 
 /// Whether another endpoint may be ejected, given the numbers of ejected and of all endpoints.
 pub(crate) fn may_eject(ejected: usize, total: usize, config: &EjectionConfig) -> bool {
-    let max = total.saturating_mul(config.share_max_permille as usize) / 1000;
-    ejected < max
+    ejected < total.saturating_mul(config.share_max_permille as usize) / 1000
 }
 
 #[cfg(test)]

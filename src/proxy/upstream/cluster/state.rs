@@ -228,9 +228,8 @@ impl UpstreamState {
             is_ejected: state.status == EndpointStatus::Ejected,
         };
         let mut failures = [0; UpstreamFailure::ALL.len()];
-        self.counters
-            .iter()
-            .for_each(|counters| add_all(&mut failures, &counters.failures));
+        let workers = self.counters.iter();
+        workers.for_each(|counters| add_all(&mut failures, &counters.failures));
         UpstreamStats {
             name: self.config.name.clone(),
             endpoints: snapshot.endpoints.iter().map(endpoint).collect(),

@@ -91,11 +91,8 @@ pub(crate) async fn resolve_loop(
     let mut schedule = LookupSchedule::new(&dns);
     let mut rng = SmallRng::from_os_rng();
     let port = state.config.targets[target].port;
-    let DnsAnswers {
-        ips: mut known,
-        srv_targets: mut targets,
-        endpoint_addresses: mut last,
-    } = state.dns_answers_for(target);
+    let answers = state.dns_answers_for(target);
+    let (mut known, mut targets, mut last) = (answers.ips, answers.srv_targets, answers.endpoint_addresses);
     loop {
         let resolver = servers.borrow_mut().resolver();
         let previous = targets.as_deref().unwrap_or_default();

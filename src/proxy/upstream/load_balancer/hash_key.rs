@@ -52,8 +52,7 @@ pub(crate) fn cookie<'h>(headers: &'h HeaderMap, name: &[u8]) -> Option<&'h [u8]
     let mut pairs = fields.flat_map(|field| field.as_bytes().split(|&b| b == b';'));
     pairs.find_map(|pair| {
         let pair = pair.trim_ascii();
-        let at = pair.iter().position(|&b| b == b'=')?;
-        let (key, value) = pair.split_at(at);
+        let (key, value) = pair.split_at(pair.iter().position(|&b| b == b'=')?);
         (key == name).then(|| value.get(1..)).flatten()
     })
 }

@@ -251,8 +251,7 @@ impl WorkerUpstream {
     async fn wait_for_capacity(&self, request: &ConnectionRequest<'_>) -> Result<Checkout, UpstreamError> {
         self.wait_for_first_lookup().await;
         if self.view.borrow().pools.is_empty() {
-            let error = std::io::Error::from(std::io::ErrorKind::NotFound);
-            return Err(UpstreamError::NameUnresolved(error));
+            return Err(UpstreamError::NameUnresolved(std::io::ErrorKind::NotFound.into()));
         }
         let counters = self.counters();
         if self.queue.is_empty()
@@ -302,9 +301,7 @@ impl WorkerUpstream {
     }
 
     fn try_reserve(&self, request: &ConnectionRequest<'_>) -> Option<Checkout> {
-        let mut view = self.view.borrow_mut();
-        let pool = self.choose_pool(&mut view, request)?;
-        drop(view);
+        let pool = self.choose_pool(&mut self.view.borrow_mut(), request)?;
         pool.reserve(request.needs_new_conn, request.required_version)
     }
 
@@ -318,8 +315,7 @@ impl WorkerUpstream {
         let (snapshot, pools, weights) = (&view.snapshot, &view.pools, &view.weights);
         let (usable, round_robin) = (&view.usable_indices, &mut view.round_robin);
         let mut choose_among = |fits: &dyn Fn(usize) -> bool| {
-            let ring = snapshot.ring.as_deref().zip(request.balancing_hash);
-            if let Some((ring, hash)) = ring {
+            if let Some((ring, hash)) = snapshot.ring.as_deref().zip(request.balancing_hash) {
                 let is_used = |index: &usize| weights.get(*index).is_some_and(|weight| *weight > 0);
                 return ring.walk(hash).find(|index| is_used(index) && fits(*index));
             }
@@ -354,8 +350,7 @@ impl WorkerUpstream {
         let mut view = self.view.borrow_mut();
         let is_expired = view.valid_until.is_some_and(|until| until <= now);
         if is_expired && view.snapshot.next_readmission_at.is_some_and(|at| at <= now) {
-            self.state
-                .update(|endpoints| endpoints.end_expired_ejections(now));
+            self.state.update(|set| set.end_expired_ejections(now));
         }
         if !is_expired && view.generation == self.state.endpoints_generation() {
             return;

@@ -22,7 +22,7 @@ use crate::runtime::executor::LocalExecutor;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::HttpVersion;
-use crate::upstream::error::UpstreamError;
+use crate::upstream::error::UpstreamError::{self, LocalResourcesExhausted};
 use crate::upstream::pool::connect::connect_and_negotiate;
 
 /// The User-Agent of health checks, so that servers can distinguish them from client requests.
@@ -74,10 +74,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
         let result = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
         let outcome = result.unwrap_or(Err(CheckError::Timeout));
         // A lack of local resources is no evidence of the server's health.
-        let is_local_failure = matches!(
-            outcome,
-            Err(CheckError::Connect(UpstreamError::LocalResourcesExhausted(_)))
-        );
+        let is_local_failure = matches!(outcome, Err(CheckError::Connect(LocalResourcesExhausted(_))));
         let passed = outcome.is_ok();
         if !is_local_failure
             && state.update(|endpoints| endpoints.record_health_check(&endpoint, passed, Instant::now()))
@@ -99,8 +96,7 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
     let stream = TokioIo::new(stream);
     let mut request = Request::new(Empty::<Bytes>::new());
     request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
-    let host = config.host.as_deref().and_then(|host| host.parse().ok());
-    if let Some(host) = host {
+    if let Some(host) = config.host.as_deref().and_then(|host| host.parse().ok()) {
         request.headers_mut().insert(header::HOST, host);
     }
     let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));

@@ -65,12 +65,11 @@ pub(crate) async fn connect_socket(target: &Target, address: SocketAddr) -> Resu
             false => UpstreamError::Connect(io::Error::new(error.kind(), format!("{target}: {error}"))),
         });
     }
-    let connected = TcpStream::connect(address).await.and_then(|stream| {
-        // Disable Nagle's algorithm, so that a small request does not wait for the previous one to be acknowledged.
-        stream.set_nodelay(true)?;
-        Ok(stream)
-    });
-    connected.map_err(|error| UpstreamError::from_connect(error, address))
+    let connect_error = |error| UpstreamError::from_connect(error, address);
+    let stream = TcpStream::connect(address).await.map_err(connect_error)?;
+    // Disable Nagle's algorithm, so that a small request does not wait for the previous one to be acknowledged.
+    stream.set_nodelay(true).map_err(connect_error)?;
+    Ok(stream)
 }
 
 /// Connects to `address`, an endpoint of the target at index `target`. Returns the stream and its HTTP version, which is
@@ -100,10 +99,9 @@ pub(crate) async fn connect_and_negotiate(
         Some(HttpVersion::Http2) | None => tls.connect(name, stream).await,
     };
     let stream = stream.map_err(UpstreamError::TlsHandshake)?;
-    let negotiated = if is_http2(&stream) {
-        HttpVersion::Http2
-    } else {
-        HttpVersion::Http1
+    let negotiated = match is_http2(&stream) {
+        true => HttpVersion::Http2,
+        false => HttpVersion::Http1,
     };
     // RFC 9113 §3.2: HTTP/2 over TLS must be negotiated with ALPN.
     if protocol == Some(HttpVersion::Http2) && negotiated != HttpVersion::Http2 {

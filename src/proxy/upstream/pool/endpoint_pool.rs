@@ -148,11 +148,9 @@ impl EndpointPool {
         } else {
             self.checkout_idle().or_else(shared)
         };
-        let permit = || {
-            self.may_open_connection(protocol)
-                .then(|| Checkout::PermitToConnect(ConnectPermit::new(self, protocol)))
-        };
-        lease.map(Checkout::Lease).or_else(permit)
+        let permit = || Checkout::PermitToConnect(ConnectPermit::new(self, protocol));
+        let permit_if_allowed = || self.may_open_connection(protocol).then(permit);
+        lease.map(Checkout::Lease).or_else(permit_if_allowed)
     }
 
     fn checkout_http2(self: &Rc<Self>) -> Option<Lease> {

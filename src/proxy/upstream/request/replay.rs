@@ -14,9 +14,7 @@ impl RetryBody {
     pub(crate) fn new(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
-            RequestBody::Replayable(replay, progress) => {
-                Some(Self(Some((replay.buffer(), Rc::clone(progress)))))
-            }
+            RequestBody::Replayable(body, progress) => Some(Self(Some((body.buffer(), Rc::clone(progress))))),
             RequestBody::Streamed(..) => None,
         }
     }

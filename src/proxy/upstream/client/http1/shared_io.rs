@@ -129,10 +129,10 @@ impl SharedIo {
 
     /// Aborts any upload, and takes the connection out for another use.
     pub(super) fn take_stream(&mut self) -> Option<CountedStream> {
-        if let Some(uploading) = self.upload_task.take() {
+        if let Some(uploading) = &self.upload_task {
             uploading.abort();
         }
-        self.reader_waker.take().into_iter().for_each(Waker::wake);
+        self.end_upload();
         self.stream.take()
     }
 

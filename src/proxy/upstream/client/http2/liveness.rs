@@ -19,9 +19,7 @@ pub(crate) struct ServerSilenceTimer(Cell<Option<Instant>>);
 impl ServerSilenceTimer {
     /// Records a request at `now`, unless the timer is already running.
     pub(crate) fn start(&self, now: Instant) {
-        if self.0.get().is_none() {
-            self.0.set(Some(now));
-        }
+        self.0.set(self.0.get().or(Some(now)));
     }
 
     /// Returns whether the server has sent nothing for `limit` since a request.
@@ -39,12 +37,9 @@ pub(crate) struct ReadMonitor<T> {
 impl<T> ReadMonitor<T> {
     /// Wraps `io`, and returns the timer that its reads clear.
     pub(crate) fn new(io: T) -> (Self, Rc<ServerSilenceTimer>) {
-        let silence = Rc::<ServerSilenceTimer>::default();
-        let monitor = Self {
-            io,
-            silence_timer: Rc::clone(&silence),
-        };
-        (monitor, silence)
+        let timer = Rc::<ServerSilenceTimer>::default();
+        let silence_timer = Rc::clone(&timer);
+        (Self { io, silence_timer }, timer)
     }
 }
 
