@@ -86,9 +86,8 @@ impl ClientLookup<'_> {
         let (rule, hits) = (rule_index, Hits::ONE);
         let charge = Charge { rule, key, hits };
         let states = self.limiter.peek(&[charge], self.now).windows;
-        states
-            .iter()
-            .any(|state| state.is_ban() || !state.is_window() && state.remaining < state.limit)
+        let mut states = states.iter();
+        states.any(|state| state.is_ban() || !state.is_window() && state.remaining < state.limit)
     }
 
     /// Returns the key of the client that `weir limits top` shows as `name` on this node. That name may be shorter than the
@@ -96,13 +95,11 @@ impl ClientLookup<'_> {
     fn key_by_display_name(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, ClientLookupError> {
         let mut keys = self.limiter.names().keys(name);
         keys.retain(|key| self.has_usage(rule, *key));
+        let (name, count) = (name.to_owned(), keys.len());
         match *keys {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => Err(ClientLookupError::Ambiguous {
-                name: name.to_owned(),
-                count: keys.len(),
-            }),
+            _ => Err(ClientLookupError::Ambiguous { name, count }),
         }
     }
 
@@ -118,9 +115,8 @@ impl ClientLookup<'_> {
             (CountBy::Route, Some(name)) => Identity::Route(name),
             (CountBy::Upstream, Some(name)) => Identity::Upstream(name),
             _ => {
-                let identity =
-                    identity_from_key(rule, name.map(str::as_bytes), self.config.limits.ip_prefixes);
-                identity.map_err(|_| ClientLookupError::NotNamed {
+                let (key, prefixes) = (name.map(str::as_bytes), self.config.limits.ip_prefixes);
+                identity_from_key(rule, key, prefixes).map_err(|_| ClientLookupError::NotNamed {
                     rule: rule.name.clone(),
                     by: rule.count_by.to_string(),
                 })?

@@ -116,9 +116,8 @@ impl EnvoyStats {
 
     /// Removes the counters of the descriptors that `tree` no longer has.
     pub(super) fn retain_configured_stats(&self, tree: &DescriptorTree) {
-        let keys = tree
-            .policies()
-            .map(|(node, _)| configured_stat_key(&tree.path_from_root(node)));
+        let policies = tree.policies();
+        let keys = policies.map(|(node, _)| configured_stat_key(&tree.path_from_root(node)));
         self.set_configured_keys(keys.collect());
     }
 
@@ -216,10 +215,9 @@ impl EnvoyStats {
         let HitSample { hits, limit, .. } = hit;
         // Make the count consistent with the decision. A denial can be caused by a peer's count that has not been replicated
         // yet.
-        let after = if hit.is_over_limit {
-            hit.count_after_hits.max(limit + 1)
-        } else {
-            hit.count_after_hits.min(limit)
+        let after = match hit.is_over_limit {
+            true => hit.count_after_hits.max(limit + 1),
+            false => hit.count_after_hits.min(limit),
         };
         let before = after.saturating_sub(hits);
         let near = (limit as f32 * self.near_limit_ratio) as u64;
@@ -323,10 +321,8 @@ fn sanitize_stat_key(key: &str) -> String {
     let mut start = 0;
     while start < text.len() {
         let mut ends = (start + 7..=start + 15).rev();
-        let is_address = |end: &usize| {
-            text.get(start..*end)
-                .is_some_and(|part| part.parse::<Ipv4Addr>().is_ok())
-        };
+        let is_ipv4 = |part: &str| part.parse::<Ipv4Addr>().is_ok();
+        let is_address = |end: &usize| text.get(start..*end).is_some_and(is_ipv4);
         let is_digit = text.as_bytes()[start].is_ascii_digit();
         match is_digit.then(|| ends.find(is_address)).flatten() {
             Some(end) => {

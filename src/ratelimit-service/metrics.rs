@@ -230,10 +230,8 @@ impl RatelimitMetrics {
 
     /// Reports that a check of `rule` had neither a key nor an address, and therefore used a shared counter.
     pub(super) fn checks_without_key(&self, rule: &str) {
-        self.checks_without_key
-            .count_and_raise(&self.problems, || Problem::CheckWithoutKey {
-                rule: rule.to_owned(),
-            });
+        let problem = || Problem::CheckWithoutKey { rule: rule.into() };
+        self.checks_without_key.count_and_raise(&self.problems, problem);
     }
 
     pub(super) fn shadow_denied(&self) {

@@ -85,13 +85,9 @@ impl RatelimitService {
         self.stop.send_replace(true);
         let threads = self.threads;
         let join = move || threads.into_iter().for_each(|thread| drop(thread.join()));
-        if tokio::time::timeout(
-            2 * server::listener::DRAIN_TIMEOUT,
-            tokio::task::spawn_blocking(join),
-        )
-        .await
-        .is_err()
-        {
+        let timeout = 2 * server::listener::DRAIN_TIMEOUT;
+        let joined = tokio::time::timeout(timeout, tokio::task::spawn_blocking(join)).await;
+        if joined.is_err() {
             weir_telemetry::log::warn!("rate limit service drain timed out; aborting in-flight requests");
         }
     }

@@ -118,9 +118,8 @@ impl CheckRequest {
             }
         }
         params.hits = parse_optional(hits, |_| CheckParseError::Hits)?;
-        params.queue = parse_optional(queue, |text| {
-            CheckParseError::Unknown(format!("queue={text:.64}"))
-        })?;
+        let unknown_queue = |text: &str| CheckParseError::Unknown(format!("queue={text:.64}"));
+        params.queue = parse_optional(queue, unknown_queue)?;
         params.denied_status = parse_optional(denied_status, |_| CheckParseError::DeniedStatus)?;
         let has_domain = params.domain.is_some() && params.rule.is_none();
         match (has_domain, entries.is_empty()) {
@@ -305,10 +304,8 @@ struct DescriptorEntry {
 /// Returns the value of `X-Weir-Key`, if there is exactly one such header.
 fn read_key_header(headers: &HeaderMap) -> Option<&[u8]> {
     let mut values = headers.get_all(X_WEIR_KEY).iter();
-    match (values.next(), values.next()) {
-        (Some(value), None) => Some(value.as_bytes()),
-        _ => None,
-    }
+    let first = values.next()?;
+    values.next().is_none().then_some(first.as_bytes())
 }
 
 /// Parses an `entry` parameter: `KEY:VALUE`, or `KEY` with the value in `X-Weir-Key`.
@@ -329,8 +326,7 @@ fn parse_optional<T: FromStr>(
 }
 
 fn parse_denied_status(number: Option<u16>) -> Result<StatusCode, CheckParseError> {
-    let number = number.unwrap_or(429);
-    let status = StatusCode::from_u16(number).ok();
+    let status = StatusCode::from_u16(number.unwrap_or(429)).ok();
     let status = status.filter(StatusCode::is_client_error);
     status.ok_or(CheckParseError::DeniedStatus)
 }

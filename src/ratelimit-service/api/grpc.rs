@@ -38,9 +38,8 @@ pub(crate) async fn should_rate_limit(
 ) -> Response<Body> {
     let (shared, log) = (Arc::clone(evaluator), log.clone());
     let response = serve_unary_call(request, protobuf::MESSAGE_BYTES_MAX, |message| async move {
-        let reply = shared
-            .should_rate_limit(&protobuf::decode_call(message)?, &log)
-            .await?;
+        let call = protobuf::decode_call(message)?;
+        let reply = shared.should_rate_limit(&call, &log).await?;
         Ok(protobuf::encode_reply(&reply))
     })
     .await;
@@ -58,9 +57,8 @@ pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<
             "" => is_server_up,
             SERVICE_NAME | SERVICE_ALIAS => is_ready,
             _ => {
-                return Err(Status::not_found(format!(
-                    "unknown service: this server provides `{SERVICE_NAME}`"
-                )));
+                let message = format!("unknown service: this server provides `{SERVICE_NAME}`");
+                return Err(Status::not_found(message));
             }
         };
         let status = match is_serving {

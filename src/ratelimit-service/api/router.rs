@@ -114,19 +114,17 @@ impl Router {
             Method::GET | Method::HEAD => {
                 CheckRequest::from_query(request.uri().query().unwrap_or_default(), request.headers())
             }
-            Method::POST => match timeout(
-                REQUEST_TIMEOUT,
-                Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
-            )
-            .await
-            {
-                Err(_) => return malformed(StatusCode::REQUEST_TIMEOUT, "request timed out"),
-                Ok(Ok(body)) => CheckRequest::from_json(&body.to_bytes()),
-                Ok(Err(_)) => {
-                    let message = format!("request body is incomplete or exceeds {} bytes", BODY_BYTES_MAX);
+            Method::POST => {
+                let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect();
+                let Ok(body) = timeout(REQUEST_TIMEOUT, body).await else {
+                    return malformed(StatusCode::REQUEST_TIMEOUT, "request timed out");
+                };
+                let Ok(body) = body else {
+                    let message = format!("request body is incomplete or exceeds {BODY_BYTES_MAX} bytes");
                     return malformed(StatusCode::PAYLOAD_TOO_LARGE, &message);
-                }
-            },
+                };
+                CheckRequest::from_json(&body.to_bytes())
+            }
             _ => {
                 let message = "method not allowed: use GET, HEAD or POST";
                 let mut response = malformed(StatusCode::METHOD_NOT_ALLOWED, message);

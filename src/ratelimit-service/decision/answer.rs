@@ -99,13 +99,10 @@ impl LimitStatus {
                 });
             }
             ResolvedLimit::RuleIndex(rule_index) => {
-                status.rule = rules
-                    .get(rule_index)
-                    .map(|rule| rule.name.clone())
-                    .unwrap_or_default();
-                let tightest = windows
-                    .iter()
-                    .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
+                let rule = rules.get(rule_index);
+                status.rule = rule.map(|rule| rule.name.clone()).unwrap_or_default();
+                let states = windows.iter();
+                let tightest = states.min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
                 let is_full = tightest.is_some_and(|state| state.remaining == 0);
                 status.is_over_limit = is_denied && is_full && !descriptor.is_shadow;
                 status.window = tightest.map(|state| StatusWindow {

@@ -42,9 +42,8 @@ impl Evaluator {
         drop_replaced_limits(&mut matches);
         let counted = requested.iter().zip(&matches).map(|(requested, found)| {
             found.map_or_else(Cow::default, |found| {
-                descriptors
-                    .tree
-                    .counter_key_entries(found.node, &requested.entries)
+                let tree = &descriptors.tree;
+                tree.counter_key_entries(found.node, &requested.entries)
             })
         });
         let counted: Vec<_> = counted.collect();
@@ -83,7 +82,8 @@ impl Evaluator {
         let now = wall_clock();
         let peeked = self.limiter().peek(&read_only, now);
         let has_zero_limit = items.iter().filter(enforcing).any(CheckItem::is_zero_limit);
-        let decision = if has_zero_limit || peeked.outcome != Outcome::Admitted {
+        let is_already_denied = has_zero_limit || peeked.outcome != Outcome::Admitted;
+        let decision = if is_already_denied {
             self.limiter().peek(&counted, now)
         } else {
             let budget = match queue {
@@ -94,8 +94,7 @@ impl Evaluator {
             self.decider.decide_without_slots(&counted, now, budget).await
         };
         let announcement = self.decider.start_gossip_flush(decision.due);
-        let is_denied =
-            has_zero_limit || peeked.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
+        let is_denied = is_already_denied || decision.outcome != Outcome::Admitted;
         let mut is_new = decision.created;
         if is_denied {
             let mut outcomes = [(&peeked, &read_only), (&decision, &counted)].into_iter();
@@ -132,10 +131,9 @@ impl Evaluator {
         let peeked_states = states_by_key(&read_only, &peeked);
         let status = |(at, item): (usize, &CheckItem<'_>)| {
             let shadow = shadowed.get(&at).map(|decision| decision.windows.as_slice());
-            let states = if item.hits == 0 {
-                &peeked_states
-            } else {
-                &counted_states
+            let states = match item.hits {
+                0 => &peeked_states,
+                _ => &counted_states,
             };
             let windows = shadow.or_else(|| states.get(&item.rule_and_key()?).copied());
             let windows = windows.unwrap_or_default();

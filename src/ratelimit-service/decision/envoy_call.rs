@@ -64,10 +64,8 @@ impl Evaluator {
         let updates = limited.filter_map(|limited| self.build_counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.options);
-        let has_zero_limit = limits
-            .iter()
-            .flatten()
-            .any(DescriptorWithLimit::exceeds_zero_limit);
+        let exceeds_zero_limit = DescriptorWithLimit::exceeds_zero_limit;
+        let has_zero_limit = limits.iter().flatten().any(exceeds_zero_limit);
         let stop_increment = behavior.stop_increment_over_limit.then_some(has_zero_limit);
         let counts = self.count_each(updates.collect(), stop_increment).await;
         let mut counts = counts.into_iter();
@@ -123,11 +121,10 @@ impl Evaluator {
         let outcomes = limits.iter().zip(&result.statuses);
         let passed = outcomes.filter(|(_, status)| !status.is_over_limit && !status.is_unlimited);
         let passed = passed.filter_map(|(limited, _)| Some(&limited.as_ref()?.config_match?.policy.metadata));
+        let metadata = || envoy_response::build_dynamic_metadata(call, passed);
         Ok(RateLimitReply {
             response: envoy_response::build_response(&result, behavior.rate_limit_header_names.as_ref()),
-            dynamic_metadata: behavior
-                .emits_dynamic_metadata
-                .then(|| envoy_response::build_dynamic_metadata(call, passed)),
+            dynamic_metadata: behavior.emits_dynamic_metadata.then(metadata),
         })
     }
 
@@ -135,11 +132,10 @@ impl Evaluator {
         let ResolvedLimit::RuleIndex(rule) = limited.matched_limit.limit else {
             return None;
         };
+        let identity = Identity::Descriptor(&limited.counter_key_entries);
         Some(CounterUpdate {
             rule_index: rule,
-            key: self
-                .hasher
-                .hash(&Identity::Descriptor(&limited.counter_key_entries)),
+            key: self.hasher.hash(&identity),
             limit: limited.limit_override,
             action: limited.action,
         })
@@ -229,13 +225,11 @@ fn resolve_descriptor_limits<'a>(
         };
         let Some((limit, unit)) = requested(descriptor) else {
             let found = found?;
-            let counted_entries = descriptors
-                .tree
-                .counter_key_entries(found.node, &descriptor.entries);
+            let tree = &descriptors.tree;
             return Some(DescriptorWithLimit {
                 matched_limit: found.to_limit(),
                 config_match: Some(found),
-                counter_key_entries: counted_entries,
+                counter_key_entries: tree.counter_key_entries(found.node, &descriptor.entries),
                 limit_override: None,
                 action,
             });
@@ -246,10 +240,8 @@ fn resolve_descriptor_limits<'a>(
             Some(ResolvedLimit::RuleIndex(rule_index))
                 if config.accepts_limit(rule_index, unit, limiter.mode()) =>
             {
-                (
-                    ResolvedLimit::RuleIndex(rule_index),
-                    Cow::from(&descriptor.entries),
-                )
+                let entries = Cow::from(&descriptor.entries);
+                (ResolvedLimit::RuleIndex(rule_index), entries)
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
@@ -258,13 +250,12 @@ fn resolve_descriptor_limits<'a>(
                 (ResolvedLimit::RuleIndex(rule_index), entries.collect())
             }
         };
-        let known = MatchedLimit {
-            limit: known_limit,
-            name: String::new(),
-            is_shadow: false,
-        };
         Some(DescriptorWithLimit {
-            matched_limit: known,
+            matched_limit: MatchedLimit {
+                limit: known_limit,
+                name: String::new(),
+                is_shadow: false,
+            },
             config_match: None,
             counter_key_entries: counted_entries,
             limit_override: Some(limit),

@@ -106,11 +106,8 @@ impl Evaluator {
 
     fn sync_action_for_load(&self, descriptors: u64) -> SyncAction {
         let before = self.descriptors_counted.fetch_add(descriptors, Relaxed);
-        if before % DESCRIPTORS_PER_GOSSIP_WAKE + descriptors >= DESCRIPTORS_PER_GOSSIP_WAKE {
-            SyncAction::Wake
-        } else {
-            SyncAction::No
-        }
+        let is_due = before % DESCRIPTORS_PER_GOSSIP_WAKE + descriptors >= DESCRIPTORS_PER_GOSSIP_WAKE;
+        if is_due { SyncAction::Wake } else { SyncAction::No }
     }
 
     async fn count_all(
@@ -139,11 +136,8 @@ impl Evaluator {
                     *counted = Some(result);
                 }
             }
-            if counts.iter().all(Option::is_some) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
+            let is_done = counts.iter().all(Option::is_some);
+            if is_done { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
         counts.into_iter().flatten().collect()
@@ -260,9 +254,8 @@ impl Evaluator {
 
     /// Sets the limit that applies to `update` in the current window, and returns the current time.
     fn apply_limit_override(&self, update: &CounterUpdate) -> UnixMillis {
-        let now = wall_clock();
-        self.limiter()
-            .state_limit(update.rule_index, update.key, update.limit.map(u64::from), now);
+        let (limiter, now) = (self.limiter(), wall_clock());
+        limiter.state_limit(update.rule_index, update.key, update.limit.map(u64::from), now);
         now
     }
 }

@@ -45,6 +45,7 @@ fn response_code(is_over: bool) -> Code {
 
 fn descriptor_status(status: &LimitStatus) -> DescriptorStatus {
     let unlimited = if status.is_unlimited { u32::MAX } else { 0 };
+    let remaining = status.window.map(|window| window.remaining);
     DescriptorStatus {
         code: response_code(status.is_over_limit).into(),
         current_limit: status.window.map(|window| RateLimit {
@@ -52,9 +53,7 @@ fn descriptor_status(status: &LimitStatus) -> DescriptorStatus {
             unit: Unit::from_period(window.period).map_or(0, Unit::proto_number),
             name: status.limit_name.clone(),
         }),
-        limit_remaining: status
-            .window
-            .map_or(unlimited, |window| saturating_u32(window.remaining)),
+        limit_remaining: remaining.map_or(unlimited, saturating_u32),
         duration_until_reset: status.window.map(|window| Duration {
             seconds: i64::try_from(window.reset_seconds).unwrap_or(i64::MAX),
         }),
@@ -96,10 +95,8 @@ fn descriptor_metadata(descriptor: &CallDescriptor) -> Value {
 }
 
 fn map_of_present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
-    fields
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
-        .collect()
+    let if_present = |(name, value): (&str, Option<Value>)| Some((name.to_owned(), value?));
+    fields.into_iter().filter_map(if_present).collect()
 }
 
 /// Merges `from` into `into`, recursively for nested maps. In any other conflict, the value in `into` wins.

@@ -25,9 +25,8 @@ impl RequestLog {
     /// Uses the caller's `X-Request-Id`, or a sequence number if there is none.
     #[inline]
     pub(crate) fn new(headers: &HeaderMap) -> Self {
-        Self {
-            request_id: debug_enabled().then(|| request_id(headers)),
-        }
+        let request_id = debug_enabled().then(|| request_id(headers));
+        Self { request_id }
     }
 
     /// Logs the decision for each of `descriptors`. A check of a rule has no descriptors and no `domain`.

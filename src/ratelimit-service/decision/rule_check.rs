@@ -73,9 +73,8 @@ impl Evaluator {
             self.metrics.checks_without_key(name);
         }
         if tier.has_variable_cost && hits.is_none() {
-            self.metrics.incomplete_checks(|| {
-                format!("the `hits` of rule `{name}` without the cost of each request")
-            });
+            let setting = || format!("the `hits` of rule `{name}` without the cost of each request");
+            self.metrics.incomplete_checks(setting);
         }
         let item = CheckItem {
             key: self.hasher.hash(&identity),
@@ -118,16 +117,15 @@ impl Evaluator {
         let entries = [("name".to_owned(), name.to_owned()), ("key".to_owned(), key)];
         let identity = Identity::Descriptor(&entries);
         let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
-        let matched = Some(MatchedLimit {
-            limit: ResolvedLimit::RuleIndex(rule_index),
-            name: name.to_owned(),
-            is_shadow: false,
-        });
         let items = [CheckItem {
             identity,
             key,
             hits,
-            matched_limit: matched,
+            matched_limit: Some(MatchedLimit {
+                limit: ResolvedLimit::RuleIndex(rule_index),
+                name: name.to_owned(),
+                is_shadow: false,
+            }),
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
         let mut result = self.decide_check(&config, &items, false).await?;
@@ -229,10 +227,8 @@ impl ClientIdentifiers {
 
     /// Returns the rule's `missing` policy, if the check has no key and `rule` counts by a header, cookie or consumer.
     pub(crate) fn missing_key_policy(&self, rule: &Rule) -> Option<MissingKeyPolicy> {
-        let is_optional = matches!(
-            rule.count_by,
-            CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer
-        );
+        let by = &rule.count_by;
+        let is_optional = matches!(by, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer);
         (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
             // Repeating a header must not evade the rule.
             MissingKeyPolicy::Skip if self.has_multiple_keys => MissingKeyPolicy::Ip,

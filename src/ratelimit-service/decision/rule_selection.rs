@@ -159,12 +159,10 @@ impl RuleMatcher {
             let only = only.into_iter().chain(tier_for);
             let only =
                 only.filter(|(list, _)| list.networks.is_some() || !list.values_by_attribute.is_empty());
-            RuleMatch::evaluate(
-                only,
-                (&tier.exempt_selectors, false),
-                (&tier.deny_selectors, false),
-                |(list, if_unknown)| self.is_match(list, attrs).or(Some(if_unknown)),
-            )
+            let (exempt, deny) = ((&tier.exempt_selectors, false), (&tier.deny_selectors, false));
+            RuleMatch::evaluate(only, exempt, deny, |(list, if_unknown)| {
+                self.is_match(list, attrs).or(Some(if_unknown))
+            })
         };
         let matches = |tier: &Tier| {
             // A check has no route, so assume that its route is in the scope of the rule that the caller named.
@@ -182,13 +180,8 @@ impl RuleMatcher {
         };
         let mut selected = None;
         let global = lists(&self.global_exempt_and_deny);
-        for_each_applicable_rule(
-            global,
-            tiers,
-            matches,
-            |_| key,
-            |tier, key| selected = Some((tier, key)),
-        )?;
+        let select = |tier: &'t Tier, key: Option<K>| selected = Some((tier, key));
+        for_each_applicable_rule(global, tiers, matches, |_| key, select)?;
         Ok(selected)
     }
 
@@ -279,23 +272,20 @@ impl SelectableRule for Tier {
 
 impl SelectorList {
     fn new(key: &'static str, selectors: &[RuleSelector]) -> Self {
+        use RuleSelector::RequestAttribute;
         let (mut networks, mut values) = (Vec::new(), HashMap::<_, HashSet<_>>::new());
         for selector in selectors {
             let (attribute, value) = match selector {
-                RuleSelector::RequestAttribute(basic @ (Selector::Network(_) | Selector::Private)) => {
+                RequestAttribute(basic @ (Selector::Network(_) | Selector::Private)) => {
                     networks.extend(basic.networks());
                     continue;
                 }
-                RuleSelector::RequestAttribute(Selector::Consumer(name)) => {
-                    (SelectorAttribute::Consumer, name)
-                }
-                RuleSelector::RequestAttribute(Selector::Group(name)) => {
-                    (SelectorAttribute::ConsumerGroup, name)
-                }
-                RuleSelector::RequestAttribute(Selector::Header(name, value)) => {
+                RequestAttribute(Selector::Consumer(name)) => (SelectorAttribute::Consumer, name),
+                RequestAttribute(Selector::Group(name)) => (SelectorAttribute::ConsumerGroup, name),
+                RequestAttribute(Selector::Header(name, value)) => {
                     (SelectorAttribute::Header(name.clone()), value)
                 }
-                RuleSelector::RequestAttribute(Selector::Path(path)) => (SelectorAttribute::Path, path),
+                RequestAttribute(Selector::Path(path)) => (SelectorAttribute::Path, path),
                 RuleSelector::Claim { value, .. } => (SelectorAttribute::Unavailable("a claim"), value),
                 RuleSelector::ClientCert(name) => {
                     (SelectorAttribute::Unavailable("a client certificate"), name)

@@ -68,9 +68,8 @@ impl ActiveConfig {
     }
 
     pub(crate) fn descriptor_matcher(&self) -> Result<&DescriptorMatcher, RequestError> {
-        self.descriptor_matcher
-            .as_ref()
-            .ok_or(RequestError::NoConfiguration)
+        let matcher = self.descriptor_matcher.as_ref();
+        matcher.ok_or(RequestError::NoConfiguration)
     }
 
     /// Returns whether the rule at `rule_index` can enforce a request-supplied limit per `unit`.

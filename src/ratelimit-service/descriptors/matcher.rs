@@ -46,20 +46,13 @@ pub(crate) enum ResolvedLimit {
 impl DescriptorMatcher {
     /// Maps the rules of `tree` to their indices in the active `rules`.
     pub(crate) fn new(tree: Arc<DescriptorTree>, rules: &Rules) -> Self {
-        let counting = rules
-            .iter()
-            .filter(|(_, rule)| rule.count_by == CountBy::Descriptor);
-        let rule_indices: HashMap<_, _> = counting
-            .map(|(index, rule)| (rule.name.as_str(), index))
-            .collect();
-        Self {
-            rule_indices: tree
-                .rules()
-                .iter()
-                .map(|rule| rule_indices.get(rule.name.as_str()).copied())
-                .collect(),
-            tree,
-        }
+        let counting = rules.iter();
+        let counting = counting.filter(|(_, rule)| rule.count_by == CountBy::Descriptor);
+        let by_name = counting.map(|(index, rule)| (rule.name.as_str(), index));
+        let by_name: HashMap<_, _> = by_name.collect();
+        let names = tree.rules().iter().map(|rule| rule.name.as_str());
+        let rule_indices = names.map(|name| by_name.get(name).copied()).collect();
+        Self { rule_indices, tree }
     }
 
     /// Returns the limit of a descriptor; `None` if it has none.
@@ -86,11 +79,8 @@ impl DescriptorMatch<'_> {
 
 /// Removes each matched limit that is named in the `replaces` setting of another limit that the same request matched.
 pub(crate) fn drop_replaced_limits(matches: &mut [Option<DescriptorMatch<'_>>]) {
-    let replaced: HashSet<_> = matches
-        .iter()
-        .flatten()
-        .flat_map(|found| &found.policy.replaced_limit_names)
-        .collect();
+    let found = matches.iter().flatten();
+    let replaced: HashSet<_> = found.flat_map(|it| &it.policy.replaced_limit_names).collect();
     for found in matches.iter_mut().filter(|_| !replaced.is_empty()) {
         found.take_if(|found| {
             found.limit != ResolvedLimit::Unlimited && replaced.contains(&found.policy.name)

@@ -217,8 +217,7 @@ impl DescriptorTree {
             patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
         let exact = values.and_then(|values| values.by_exact_value.get(value).copied());
-        let found = exact.or_else(by_pattern);
-        found.or(values.and_then(|values| values.any_value))
+        exact.or_else(by_pattern).or_else(|| values?.any_value)
     }
 
     /// Returns the domain and the descriptors down to `id`.

@@ -22,13 +22,10 @@ impl Pattern {
     }
 
     pub(crate) fn matches(&self, text: &str) -> bool {
-        let inner = text
-            .strip_prefix(&self.prefix)
-            .and_then(|rest| rest.strip_suffix(&self.suffix));
-        let rest = self
-            .middle_literals
-            .iter()
-            .fold(inner, |rest, part| Some(rest?.split_once(part)?.1));
+        let after_prefix = text.strip_prefix(&self.prefix);
+        let inner = after_prefix.and_then(|rest| rest.strip_suffix(&self.suffix));
+        let literals = self.middle_literals.iter();
+        let rest = literals.fold(inner, |rest, part| Some(rest?.split_once(part)?.1));
         rest.is_some()
     }
 }

@@ -63,10 +63,9 @@ pub(crate) fn decode_call(body: &[u8]) -> Result<RateLimitCall, String> {
 
 fn parse_descriptor(descriptor: Descriptor) -> Result<CallDescriptor, String> {
     let entries = descriptor.entries.into_iter().flatten();
+    let entries = entries.map(|entry| (entry.key.unwrap_or_default(), entry.value.unwrap_or_default()));
     Ok(CallDescriptor {
-        entries: entries
-            .map(|entry| (entry.key.unwrap_or_default(), entry.value.unwrap_or_default()))
-            .collect(),
+        entries: entries.collect(),
         limit: descriptor.limit.map(parse_limit).transpose()?,
         hits_addend: parse_number(descriptor.hits_addend, "hitsAddend")?,
         is_negative_hits: descriptor.is_negative_hits.unwrap_or_default(),
@@ -78,9 +77,8 @@ fn parse_limit(limit: LimitOverride) -> Result<RateLimitOverride, String> {
         Some(NumberOrString::Text(name)) => Unit::from_name(&name).ok_or("invalid `unit`")?.proto_number(),
         other => parse_number(other, "unit")?.unwrap_or_default(),
     };
-    let requests_per_unit = parse_number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default();
     Ok(RateLimitOverride {
-        requests_per_unit,
+        requests_per_unit: parse_number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default(),
         unit,
     })
 }
@@ -97,10 +95,7 @@ fn parse_number<N: TryFrom<u64>>(scalar: Option<NumberOrString>, field: &str) ->
 
 /// Writes a `RateLimitResponse`.
 pub(crate) fn encode_reply(reply: RateLimitReply) -> Value {
-    let RateLimitReply {
-        response,
-        dynamic_metadata: metadata,
-    } = reply;
+    let (response, metadata) = (reply.response, reply.dynamic_metadata);
     let headers = response.response_headers_to_add.iter();
     let headers = headers.map(|header| json!({"key": header.key, "value": header.value}));
     object_without_defaults([
@@ -129,10 +124,8 @@ fn encode_status(status: &DescriptorStatus) -> Value {
 }
 
 fn encode_code(code: Code) -> Value {
-    match code {
-        Code::OverLimit => "OVER_LIMIT".into(),
-        _ => "OK".into(),
-    }
+    let is_over_limit = code == Code::OverLimit;
+    Value::from(if is_over_limit { "OVER_LIMIT" } else { "OK" })
 }
 
 /// Builds a JSON object without the fields that have their default value.

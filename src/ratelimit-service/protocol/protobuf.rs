@@ -129,9 +129,8 @@ fn check_element_counts(request: &[u8]) -> Result<(), Status> {
     if descriptors > DESCRIPTORS_MAX {
         return Err(RequestError::TooManyDescriptors(descriptors).into());
     }
-    let entry_counts =
-        repeated_field_elements(request, 2).map(|descriptor| repeated_field_elements(descriptor, 1).count());
-    let entries: usize = entry_counts.sum();
+    let count_entries = |descriptor| repeated_field_elements(descriptor, 1).count();
+    let entries: usize = repeated_field_elements(request, 2).map(count_entries).sum();
     if entries > REQUEST_ENTRIES_MAX {
         let message =
             format!("too many descriptor entries: got {entries}, the maximum is {REQUEST_ENTRIES_MAX}");

@@ -33,9 +33,8 @@ impl Unit {
 
     /// Returns the unit with the length of `period`, if any. A calendar month or year is matched by its nominal length.
     pub(crate) fn from_period(period: Period) -> Option<Self> {
-        UNITS
-            .into_iter()
-            .find(|unit| Duration::from_secs(unit.2) == period.nominal())
+        let mut units = UNITS.into_iter();
+        units.find(|unit| Duration::from_secs(unit.2) == period.nominal())
     }
 
     pub(crate) fn proto_number(self) -> i32 {

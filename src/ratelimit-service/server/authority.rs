@@ -105,11 +105,9 @@ impl FrameFilter {
         let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED_FLAG != 0);
         let padding = padding.map(|bytes| usize::from(*bytes));
         let priority_bytes = if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
-        let start = FRAME_HEAD_BYTES + usize::from(padding.is_some()) + priority_bytes;
-        let mut block = HeaderBlock {
-            bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
-            offset: start,
-        };
+        let offset = FRAME_HEAD_BYTES + usize::from(padding.is_some()) + priority_bytes;
+        let bytes = &frame[..end.saturating_sub(padding.unwrap_or(0))];
+        let mut block = HeaderBlock { bytes, offset };
         let Some((value, characters)) = block.find_authority() else {
             return Some(end);
         };
@@ -218,15 +216,11 @@ fn placeholder_authority(length: usize) -> Vec<u8> {
 }
 
 impl AsyncRead for AuthorityRewriter {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        to: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let Self { stream, filter } = &mut *self;
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Self { stream, filter } = self.get_mut();
         let start = to.filled().len();
         while filter.output.is_empty() {
-            ready!(Pin::new(&mut *stream).poll_read(context, to))?;
+            ready!(Pin::new(&mut *stream).poll_read(cx, to))?;
             if to.filled().len() == start {
                 return Poll::Ready(Ok(()));
             }
@@ -241,32 +235,28 @@ impl AsyncRead for AuthorityRewriter {
 }
 
 impl AsyncWrite for AuthorityRewriter {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
+        cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

@@ -101,9 +101,8 @@ impl Server {
     ) -> io::Result<Vec<JoinHandle<()>>> {
         let server = Arc::new(self);
         let spawn = |(index, socket)| {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()?;
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            let runtime = runtime.enable_all().build()?;
             let listener = {
                 let _entered = runtime.enter();
                 Listener::new(socket)?

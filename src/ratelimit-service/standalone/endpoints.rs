@@ -1,9 +1,6 @@
 //! The request handlers for each port of `weir ratelimit`, as in envoyproxy/ratelimit (src/server/server_impl.go).
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: response times are measured by the real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
@@ -108,9 +105,8 @@ impl Handlers {
         let path = settings.map_or("", |settings| &settings.path);
         match &self.service.metric_mapper {
             Some(mapper) if request.uri().path() == path => {
-                let page = self
-                    .render_metrics(mapper)
-                    .expect("writing to a String cannot fail");
+                let page = self.render_metrics(mapper);
+                let page = page.expect("writing to a String cannot fail");
                 listener::respond(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
             }
             _ => not_found_response(path),
@@ -119,9 +115,8 @@ impl Handlers {
 
     fn is_healthy(&self) -> bool {
         let has_domain = || {
-            self.evaluator
-                .descriptor_tree()
-                .is_some_and(|tree| tree.has_domains())
+            let tree = self.evaluator.descriptor_tree();
+            tree.is_some_and(|tree| tree.has_domains())
         };
         self.replica.is_ready() && (!self.service.environment.health_requires_domain || has_domain())
     }

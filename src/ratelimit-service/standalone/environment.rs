@@ -125,11 +125,8 @@ impl Environment {
             errors: Vec::new(),
         };
         let environment = reader.read_environment();
-        if reader.errors.is_empty() {
-            Ok(environment)
-        } else {
-            Err(reader.errors)
-        }
+        let errors = reader.errors;
+        errors.is_empty().then_some(environment).ok_or(errors)
     }
 
     /// Returns the conventional name of the Kubernetes Service in front of the replicas.
@@ -168,9 +165,7 @@ impl EnvReader {
             force_start: self.read_bool("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
             health_requires_domain: self.read_bool("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
             response_options: self.read_response_options(),
-            near_limit_ratio: self
-                .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |it| it.parse().ok())
-                .unwrap_or(0.8),
+            near_limit_ratio: self.parse_or("NEAR_LIMIT_RATIO", "a number such as `0.8`", 0.8),
             statsd,
             prometheus: self.read_prometheus_settings().filter(|_| has_stats),
             log_filter: self
@@ -186,14 +181,13 @@ impl EnvReader {
             self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
             self.text("LIMIT_RESET_HEADER", "RateLimit-Reset"),
         ];
+        let mut flag = |name| self.read_bool(name, false);
         ResponseOptions {
-            shadow_mode: self.read_bool("SHADOW_MODE", false),
-            quota_mode: self.read_bool("QUOTA_MODE", false),
-            emits_dynamic_metadata: self.read_bool("RESPONSE_DYNAMIC_METADATA", false),
-            stop_increment_over_limit: self.read_bool("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
-            rate_limit_header_names: self
-                .read_bool("LIMIT_RESPONSE_HEADERS_ENABLED", false)
-                .then_some(headers),
+            shadow_mode: flag("SHADOW_MODE"),
+            quota_mode: flag("QUOTA_MODE"),
+            emits_dynamic_metadata: flag("RESPONSE_DYNAMIC_METADATA"),
+            stop_increment_over_limit: flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT"),
+            rate_limit_header_names: flag("LIMIT_RESPONSE_HEADERS_ENABLED").then_some(headers),
         }
     }
 
@@ -258,11 +252,9 @@ impl EnvReader {
             parse_key_value_pairs(text)?.into_iter().map(header).collect()
         });
         let uses_tls = self.read_bool("CONFIG_GRPC_XDS_SERVER_USE_TLS", false);
+        let cert = "CONFIG_GRPC_XDS_CLIENT_TLS_CERT";
         let tls = uses_tls.then(|| ClientTlsFiles {
-            identity: self.read_key_pair_paths(
-                "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
-                "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
-            ),
+            identity: self.read_key_pair_paths(cert, "CONFIG_GRPC_XDS_CLIENT_TLS_KEY"),
             ca: self.read_path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
             server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
         });
@@ -291,15 +283,13 @@ impl EnvReader {
     }
 
     fn read_prometheus_settings(&mut self) -> Option<PrometheusSettings> {
-        self.read_bool("USE_PROMETHEUS", false)
-            .then(|| PrometheusSettings {
-                address: self
-                    .parse("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
-                    .unwrap_or_else(|| HostPort::new("", 9090)),
-                path: self.text("PROMETHEUS_PATH", "/metrics"),
-                mapping_file_path: self.read_path("PROMETHEUS_MAPPER_YAML"),
-                response_time_in_ms: self.read_bool("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
-            })
+        let is_enabled = self.read_bool("USE_PROMETHEUS", false);
+        is_enabled.then(|| PrometheusSettings {
+            address: self.parse_or("PROMETHEUS_ADDR", "HOST:PORT or :PORT", HostPort::new("", 9090)),
+            path: self.text("PROMETHEUS_PATH", "/metrics"),
+            mapping_file_path: self.read_path("PROMETHEUS_MAPPER_YAML"),
+            response_time_in_ms: self.read_bool("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
+        })
     }
 
     fn get(&self, name: &str) -> Option<String> {
@@ -342,8 +332,14 @@ impl EnvReader {
     }
 
     fn read_host_port(&mut self, host: (&str, &str), port: (&'static str, u16)) -> HostPort {
-        let number = self.parse(port.0, "a port number", |text| text.parse().ok());
-        HostPort::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
+        let number = self.parse_or(port.0, "a port number", port.1);
+        HostPort::new(&self.text(host.0, host.1), number)
+    }
+
+    /// Parses the variable `name` with `FromStr`. Returns `default` if it is unset or invalid.
+    fn parse_or<T: FromStr>(&mut self, name: &'static str, expected: &str, default: T) -> T {
+        let value = self.parse(name, expected, |text| text.parse().ok());
+        value.unwrap_or(default)
     }
 
     /// Parses the variable `name`, and records an error if it is invalid. The error omits the value, which may be a secret.
@@ -362,10 +358,8 @@ impl EnvReader {
 
     fn record_error(&mut self, name: &'static str, problem: &str, remedy: &str) {
         self.errors.push(ConfigError {
-            origin: Origin::Variable(name.into()),
-            key: String::new(),
-            problem: problem.to_owned(),
             remedy: remedy.to_owned(),
+            ..super::config::loader::config_error(&Origin::Variable(name.into()), problem)
         });
     }
 }
@@ -386,11 +380,9 @@ fn parse_grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
 }
 
 fn parse_key_value_pairs(text: &str) -> Option<BTreeMap<String, String>> {
-    let pair = |pair: &str| {
-        pair.split_once(':')
-            .map(|(key, value)| (key.to_owned(), value.to_owned()))
-    };
-    text.split(',').map(pair).collect()
+    let to_owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    let pairs = text.split(',').map(|pair| pair.split_once(':').map(to_owned));
+    pairs.collect()
 }
 
 fn log_filter(level: &str) -> Option<&'static str> {
@@ -406,10 +398,8 @@ fn log_filter(level: &str) -> Option<&'static str> {
 
 impl HostPort {
     pub(crate) fn new(host: &str, port: u16) -> Self {
-        Self {
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port,
-        }
+        let host = host.trim_matches(['[', ']']).to_owned();
+        Self { host, port }
     }
 
     /// Returns the host and port as a tuple, for DNS resolution.

@@ -8,13 +8,8 @@ pub fn parse_for_fuzzing(bytes: &[u8]) {
     drop(crate::protocol::protobuf::decode_call(bytes.to_vec().into()));
     crate::server::authority::filter_for_fuzzing(bytes);
     drop(crate::protocol::json::decode_call(bytes));
-    drop(config::yaml::load(
-        &mut config::loader::DescriptorTreeLoader::new(false),
-        "fuzz",
-        &text,
-    ));
-    drop(config::xds::load_resource(
-        &mut config::loader::DescriptorTreeLoader::new(false),
-        bytes.to_vec().into(),
-    ));
+    let new_loader = || config::loader::DescriptorTreeLoader::new(false);
+    drop(config::yaml::load(&mut new_loader(), "fuzz", &text));
+    let resource = bytes.to_vec().into();
+    drop(config::xds::load_resource(&mut new_loader(), resource));
 }

@@ -72,11 +72,9 @@ impl PeerList {
     /// Sets the Kubernetes workload of the replica.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_kubernetes_workload(self, workload: String) -> Self {
-        Self {
-            kubernetes_workload: workload,
-            ..self
-        }
+    pub fn with_kubernetes_workload(mut self, workload: String) -> Self {
+        self.kubernetes_workload = workload;
+        self
     }
 
     /// Returns the workload of the replica, or an empty string.

@@ -14,17 +14,11 @@ pub use weir_telemetry::problem::ServiceProblem as Problem;
 pub struct Problems(Arc<problem::Problems>);
 
 impl Problems {
-    /// Raises `problem` with `detail`, or clears it if `detail` is `None`.
-    pub fn set(&self, problem: Problem, detail: Option<String>) {
+    /// Raises `condition` with `detail`, or clears it if `detail` is `None`.
+    pub fn set(&self, condition: Problem, detail: Option<String>) {
         let is_active = detail.is_some();
         let detail = truncated(&detail.unwrap_or_default()).to_owned();
-        self.0.set_active(
-            Service {
-                condition: problem,
-                detail,
-            },
-            is_active,
-        );
+        self.0.set_active(Service { condition, detail }, is_active);
     }
 
     /// Returns the current problems.

@@ -116,9 +116,9 @@ impl MetricMapper {
             kind.is_none_or(|kind| types.contains(&kind))
         };
         let mut mappings = self.0.iter().filter(|(_, mapping)| has_type(mapping));
-        let Some((groups, mapping)) =
-            mappings.find_map(|(regex, mapping)| Some((regex.captures(statistic.as_bytes())?, mapping)))
-        else {
+        let found =
+            mappings.find_map(|(regex, mapping)| Some((regex.captures(statistic.as_bytes())?, mapping)));
+        let Some((groups, mapping)) = found else {
             return Some(Series {
                 name: sanitize_metric_name(statistic),
                 labels: String::new(),
@@ -126,10 +126,8 @@ impl MetricMapper {
             });
         };
         let label = |(name, template): (&String, &String)| {
-            let value = expand_template(&groups, template)
-                .replace('\\', r"\\")
-                .replace('"', "\\\"")
-                .replace('\n', r"\n");
+            let value = expand_template(&groups, template).replace('\\', r"\\");
+            let value = value.replace('"', "\\\"").replace('\n', r"\n");
             format!("{}=\"{value}\"", sanitize_metric_name(name))
         };
         (mapping.action.as_deref() != Some("drop")).then(|| Series {
@@ -184,10 +182,9 @@ impl MetricMapper {
 }
 
 fn wrap_in_braces(labels: &str) -> String {
-    if labels.is_empty() {
-        String::new()
-    } else {
-        format!("{{{labels}}}")
+    match labels {
+        "" => String::new(),
+        _ => format!("{{{labels}}}"),
     }
 }
 
@@ -200,9 +197,6 @@ fn expand_template(groups: &Captures<'_>, template: &str) -> String {
 
 fn sanitize_metric_name(text: &str) -> String {
     let name = text.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    if name.starts_with(|c: char| !c.is_ascii_digit()) {
-        name
-    } else {
-        format!("_{name}")
-    }
+    let is_valid = name.starts_with(|c: char| !c.is_ascii_digit());
+    if is_valid { name } else { format!("_{name}") }
 }

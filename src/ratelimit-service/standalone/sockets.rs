@@ -38,14 +38,13 @@ impl Sockets {
             Some(path) => bind_unix(path).map_err(|error| bind_error(path.display(), "GRPC_UDS", &error))?,
             None => bind(&environment.grpc_address, "GRPC_PORT", workers)?,
         };
-        let prometheus = environment.prometheus.as_ref();
+        let prometheus = environment.prometheus.as_ref().map(|it| &it.address);
+        let bind_prometheus = |address| bind(address, "PROMETHEUS_ADDR", 1);
         Ok(Self {
             grpc,
             http: bind(&environment.http_address, "PORT", 1)?,
             debug: bind(&environment.debug_address, "DEBUG_PORT", 1)?,
-            prometheus: prometheus
-                .map(|settings| bind(&settings.address, "PROMETHEUS_ADDR", 1))
-                .transpose()?,
+            prometheus: prometheus.map(bind_prometheus).transpose()?,
         })
     }
 
@@ -65,14 +64,10 @@ impl Sockets {
 
 impl fmt::Display for Sockets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "gRPC {}, HTTP {}, debug {}",
-            self.grpc.display_address, self.http.display_address, self.debug.display_address
-        )?;
-        self.prometheus
-            .iter()
-            .try_for_each(|bound| write!(f, ", Prometheus {}", bound.display_address))
+        let [grpc, http, debug] = [&self.grpc, &self.http, &self.debug].map(|port| &port.display_address);
+        write!(f, "gRPC {grpc}, HTTP {http}, debug {debug}")?;
+        let mut prometheus = self.prometheus.iter();
+        prometheus.try_for_each(|bound| write!(f, ", Prometheus {}", bound.display_address))
     }
 }
 
@@ -102,9 +97,8 @@ fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
 fn bind_unix(path: &Path) -> io::Result<BoundPort> {
     // A previous process leaves its socket file behind.
     let is_socket = std::fs::symlink_metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
-    if is_socket
-        && UnixStream::connect(path).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-    {
+    let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    if is_socket && UnixStream::connect(path).is_err_and(is_refused) {
         std::fs::remove_file(path)?;
     }
     let socket = UnixListener::bind(path)?;

@@ -29,7 +29,6 @@ pub struct Standalone {
 }
 
 pub(super) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work)
-        .await
-        .expect("loading does not panic")
+    let result = tokio::task::spawn_blocking(work).await;
+    result.expect("loading does not panic")
 }

@@ -63,10 +63,8 @@ impl<'a> StatsdSink<'a> {
                 0 => {}
                 1 => lines.push(self.format_line(RESPONSE_TIME_STAT, &format!("{millis}|ms"))),
                 calls => {
-                    lines.push(self.format_line(
-                        RESPONSE_TIME_STAT,
-                        &format!("{millis}|ms|@{}", 1.0 / calls as f64),
-                    ));
+                    let timing = format!("{millis}|ms|@{}", 1.0 / calls as f64);
+                    lines.push(self.format_line(RESPONSE_TIME_STAT, &timing));
                 }
             }
         }
@@ -81,10 +79,8 @@ impl<'a> StatsdSink<'a> {
             return format!("{name}:{value}|#{}\n", tags.join(","));
         }
         // The tag syntax of lyft/gostats.
-        let tags: Vec<_> = tags
-            .map(|(key, value)| format!(".__{key}={}", value.replace(['.', ':', '|'], "_")))
-            .collect();
-        format!("{name}{}:{value}\n", tags.concat())
+        let tags = tags.map(|(key, value)| format!(".__{key}={}", value.replace(['.', ':', '|'], "_")));
+        format!("{name}{}:{value}\n", tags.collect::<String>())
     }
 
     async fn send(&self, lines: &[String]) -> io::Result<()> {

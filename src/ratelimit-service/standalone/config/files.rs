@@ -153,10 +153,8 @@ fn list_sibling_config_paths(settings: &FileSettings) -> Vec<PathBuf> {
     };
     // If the parent is unreadable, the main directory usually is too, and its error is reported.
     let mut paths = list_directory(parent, settings.ignore_dotfiles).unwrap_or_default();
-    paths.retain(|path| {
-        path.file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
-    });
+    let has_prefix = |name: &std::ffi::OsStr| name.as_encoded_bytes().starts_with(prefix.as_bytes());
+    paths.retain(|path| path.file_name().is_some_and(has_prefix));
     paths
 }
 

@@ -136,9 +136,9 @@ impl DescriptorTreeLoader {
             (true, Some(_), _) => return Err("`unit` cannot be combined with `unlimited`".to_owned()),
             (false, None, _) => {
                 let unit = truncated(&unit);
-                return Err(format!(
-                    "invalid unit `{unit}`; use second, minute, hour, day, week, month or year"
-                ));
+                let problem =
+                    format!("invalid unit `{unit}`; use second, minute, hour, day, week, month or year");
+                return Err(problem);
             }
             (false, Some(unit), None) => ConfiguredLimit::Zero(unit.period()),
             (false, Some(unit), Some(limit)) => {
