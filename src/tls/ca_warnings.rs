@@ -10,10 +10,8 @@ use crate::x509_fields::CertFields;
 #[must_use]
 pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Vec<String> {
     let all: Vec<_> = certificates.iter().map(|der| CertFields::parse(der)).collect();
-    let issuers = all
-        .iter()
-        .flatten()
-        .filter(|ca| check_issuer(ca, purpose, now).is_ok());
+    let parsed_cas = all.iter().flatten();
+    let issuers = parsed_cas.filter(|ca| check_issuer(ca, purpose, now).is_ok());
     let issuers: Vec<_> = issuers.map(|ca| &ca.subject).collect();
     let describe = |(index, listed): (usize, &Option<CertFields>)| {
         let Some(listed) = listed else {

@@ -20,10 +20,8 @@ const UNREADABLE_KEY_MESSAGE: &str = "the private key is damaged or has an unsup
 #[must_use]
 pub fn without_byte_order_marks(pem: &[u8]) -> Vec<u8> {
     let lines = pem.split_inclusive(|byte| *byte == b'\n');
-    lines
-        .flat_map(|line| line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line))
-        .copied()
-        .collect()
+    let bytes = lines.flat_map(|line| line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line));
+    bytes.copied().collect()
 }
 
 /// Prepares `chain` and its key for handshakes.
@@ -36,14 +34,11 @@ pub fn certified_key(
 ) -> Result<Arc<CertifiedKey>, Error> {
     let certificate = public_key::parse_certificate(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
     if let Some(kind) = public_key::unsupported_key_type(&certificate, RSA_SIGNING_BITS_MAX) {
-        return Err(certificate_error(format!(
-            "{kind} keys are not supported; use {SUPPORTED_KEYS}"
-        )));
+        let text = format!("{kind} keys are not supported; use {SUPPORTED_KEYS}");
+        return Err(certificate_error(text));
     }
-    let signer = provider()
-        .key_provider
-        .load_private_key(private)
-        .map_err(|_| certificate_error(UNREADABLE_KEY_MESSAGE.to_owned()))?;
+    let signer = provider().key_provider.load_private_key(private);
+    let signer = signer.map_err(|_| certificate_error(UNREADABLE_KEY_MESSAGE.to_owned()))?;
     if signer.public_key() != Some(public_key::public_key(&certificate)?) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }

@@ -62,9 +62,8 @@ fn parse_server_name(mut body: ByteReader<'_>) -> Option<String> {
     let mut names = all.find(|(kind, _)| *kind == SNI_EXTENSION)?.1.vector(2)?;
     names.take(1).filter(|kind| *kind == [HOST_NAME_TYPE])?;
     let name = std::str::from_utf8(names.vector(2)?.0).ok()?;
-    name.bytes()
-        .all(|byte| byte.is_ascii_graphic())
-        .then(|| name.to_ascii_lowercase())
+    let is_printable = name.bytes().all(|byte| byte.is_ascii_graphic());
+    is_printable.then(|| name.to_ascii_lowercase())
 }
 
 struct ByteReader<'i>(&'i [u8]);

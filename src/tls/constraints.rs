@@ -63,9 +63,8 @@ pub(crate) fn check_chain(
                 permits_common_names(subtrees, leaf)
                     && subjects.all(|subject| permits_emails(subtrees, subject))
             });
-            is_permitted
-                .then_some(())
-                .ok_or_else(|| "a subject violates its name constraints".to_owned())
+            let violation = || "a subject violates its name constraints".to_owned();
+            is_permitted.then_some(()).ok_or_else(violation)
         });
         checked.map_err(|reason| {
             let name = issuer.display_name();
@@ -114,12 +113,10 @@ pub(crate) fn check_leaf(
     time: UnixTime,
 ) -> Result<(), CertificateError> {
     let (not_before, not_after) = leaf.validity.clone().into_inner();
+    let common_usages = DIGITAL_SIGNATURE | KEY_AGREEMENT;
     let (key_usages, netscape_type) = match purpose {
-        Purpose::Server => (
-            DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT,
-            NETSCAPE_SSL_SERVER,
-        ),
-        Purpose::Client => (DIGITAL_SIGNATURE | KEY_AGREEMENT, NETSCAPE_SSL_CLIENT),
+        Purpose::Server => (common_usages | KEY_ENCIPHERMENT, NETSCAPE_SSL_SERVER),
+        Purpose::Client => (common_usages, NETSCAPE_SSL_CLIENT),
     };
     if time < not_before {
         Err(CertificateError::NotValidYetContext { time, not_before })

@@ -101,16 +101,16 @@ fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
 fn check_common_name(leaf: &Certificate, name: &ServerName<'_>) -> Result<(), Error> {
     let common = leaf.tbs_certificate().subject().common_name().ok().flatten();
     let (common, host) = (common.map(String::from).unwrap_or_default(), name.to_str());
+    let host_parent = host.split_once('.').map(|(_, rest)| rest);
     let is_match = match (common.strip_prefix("*."), name) {
-        (Some(parent), ServerName::DnsName(_)) => host
-            .split_once('.')
-            .is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(parent)),
+        (Some(parent), ServerName::DnsName(_)) => {
+            host_parent.is_some_and(|it| it.eq_ignore_ascii_case(parent))
+        }
         _ => common.eq_ignore_ascii_case(&host),
     };
     if !is_match {
-        return Err(certificate_error(format!(
-            "the server's certificate is for the common name {common:?}, not for {host:?}"
-        )));
+        let text = format!("the server's certificate is for the common name {common:?}, not for {host:?}");
+        return Err(certificate_error(text));
     }
     Ok(())
 }

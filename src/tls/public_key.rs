@@ -82,9 +82,8 @@ pub(crate) fn verify_signature<'a>(
     let key = signer.tbs_certificate().subject_public_key_info();
     let bytes = key.subject_public_key.as_bytes();
     let bytes = bytes.ok_or(CertificateError::BadEncoding)?;
-    let mut fitting = algorithms
-        .into_iter()
-        .filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
+    let all = algorithms.into_iter();
+    let mut fitting = all.filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
     match fitting.any(|algorithm| algorithm.verify_signature(bytes, message, signature).is_ok()) {
         true => Ok(()),
         false => Err(CertificateError::BadSignature.into()),

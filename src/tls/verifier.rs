@@ -62,11 +62,9 @@ impl ClientVerifier {
 
     /// Also accepts clients without a certificate.
     #[must_use]
-    pub fn optional(self) -> Self {
-        Self {
-            is_mandatory: false,
-            ..self
-        }
+    pub fn optional(mut self) -> Self {
+        self.is_mandatory = false;
+        self
     }
 }
 

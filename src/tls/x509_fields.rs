@@ -187,9 +187,8 @@ fn tag_number(value: AnyRef<'_>) -> u32 {
 }
 
 fn has_true_boolean(parts: &[AnyRef<'_>]) -> bool {
-    parts
-        .iter()
-        .any(|part| part.tag() == Tag::Boolean && part.value() != [0])
+    let mut booleans = parts.iter().filter(|part| part.tag() == Tag::Boolean);
+    booleans.any(|part| part.value() != [0])
 }
 
 /// Parses an ASN.1 time. Dates before 1970 become the Unix epoch.
