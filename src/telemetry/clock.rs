@@ -1,9 +1,6 @@
 //! The wall clock of this machine, read in one place.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: it reads the clock for the core"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the clock for the core")]
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

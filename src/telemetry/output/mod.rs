@@ -116,10 +116,7 @@ impl QueuedOutput {
 
     /// Waits up to `timeout` for the queue to become empty. Returns immediately if an earlier flush timed out and the same
     /// write is still blocked.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a shell: the wait is timed by a real clock"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub fn flush(&self, timeout: Duration) {
         let start = Instant::now();
         while self.state.queued_lines.load(SeqCst) > 0 && !self.state.is_stalled.load(SeqCst) {

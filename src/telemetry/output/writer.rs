@@ -136,10 +136,8 @@ impl<W: Write> Writer<W> {
     fn report_dropped_lines(&mut self) {
         let dropped = self.state.dropped_lines.load(Relaxed);
         if dropped > self.reported_dropped_lines && !self.is_failing {
-            warn!(
-                lines = dropped - self.reported_dropped_lines,
-                "dropped lines of {}", self.options.name
-            );
+            let lines = dropped - self.reported_dropped_lines;
+            warn!(lines, "dropped lines of {}", self.options.name);
             self.reported_dropped_lines = dropped;
         }
     }

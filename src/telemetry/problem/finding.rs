@@ -50,11 +50,8 @@ impl Finding {
 /// Joins the first few of `names`, and counts the rest.
 #[must_use]
 pub fn join_names(mut names: impl ExactSizeIterator<Item = String>) -> String {
-    let shown = names
-        .by_ref()
-        .take(LISTED_NAMES_MAX)
-        .collect::<Vec<_>>()
-        .join(", ");
+    let shown: Vec<_> = names.by_ref().take(LISTED_NAMES_MAX).collect();
+    let shown = shown.join(", ");
     match names.len() {
         0 => shown,
         more => format!("{shown} and {more} more"),

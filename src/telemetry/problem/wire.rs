@@ -27,9 +27,8 @@ pub fn encode<P: Serialize>(problems: &[P]) -> String {
 #[must_use]
 pub fn decode<P: DeserializeOwned>(text: &str) -> Vec<P> {
     let values: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
-    let known = values
-        .into_iter()
-        .filter_map(|value| serde_json::from_value(value).ok());
+    let values = values.into_iter();
+    let known = values.filter_map(|value| serde_json::from_value(value).ok());
     known.take(PROBLEMS_MAX).collect()
 }
 
