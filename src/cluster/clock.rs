@@ -48,8 +48,7 @@ impl Clock {
 
     /// Sleeps until `deadline` on the monotonic clock.
     pub(super) async fn sleep_until(self, deadline: Duration) {
-        let instant = self.start.checked_add(deadline);
-        match instant {
+        match self.start.checked_add(deadline) {
             Some(instant) => tokio::time::sleep_until(instant.into()).await,
             None => std::future::pending().await,
         }

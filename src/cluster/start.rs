@@ -97,9 +97,8 @@ impl Cluster {
     ) -> Result<ClusterHandle, ClusterError> {
         debug_assert!(config.cluster.seeds.is_empty() && config.cluster.dns.is_empty());
         let socket = BoundSocket::unbound().map_err(ClusterError::Thread)?;
-        let envelope = Arc::new(ArcSwap::from_pointee(DatagramCipher::open_to_all(
-            &config.cluster.id,
-        )));
+        let cipher = DatagramCipher::open_to_all(&config.cluster.id);
+        let envelope = Arc::new(ArcSwap::from_pointee(cipher));
         GossipThread::new(config, me, socket.address, envelope, None).start(socket, limiter, signals)
     }
 }

@@ -263,9 +263,8 @@ impl GossipThread {
         );
         let seed = rand::rngs::StdRng::from_os_rng().next_u64();
         let receiver = Receiver::new(Arc::clone(&transport), &me);
-        let message_bytes = self
-            .datagram_bytes_max
-            .saturating_sub(DatagramCipher::OVERHEAD_BYTES);
+        let overhead = DatagramCipher::OVERHEAD_BYTES;
+        let message_bytes = self.datagram_bytes_max.saturating_sub(overhead);
         let (older, inquiries) = (channels.legacy_replicas, channels.peer_queries);
         let clients = ClientSyncDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
         let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
@@ -273,9 +272,8 @@ impl GossipThread {
         replication.set_confirmation_patience(self.lease_wait_max);
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
         for (suffix, found) in self.snapshots_to_restore {
-            if let (Err(error), Some(store)) =
-                (restore_rows(found, &mut replication, clock), &self.snapshot_store)
-            {
+            let result = restore_rows(found, &mut replication, clock);
+            if let (Err(error), Some(store)) = (result, &self.snapshot_store) {
                 let _ = store.quarantine(suffix, &error);
             }
         }

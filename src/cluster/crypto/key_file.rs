@@ -1,6 +1,6 @@
 //! Loads the configured gossip keys, and reloads the key file when it changes.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,6 @@ fn parse(text: &str, origin: &str) -> Result<Keyring, ClusterError> {
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    use std::io::Read as _;
     let mut text = String::new();
     let file = std::fs::File::open(path)?;
     file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;

@@ -29,9 +29,8 @@ pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
         return None;
     }
     let is_usable = |ip: &IpAddr| gossip.is_ipv6() || ip.is_ipv4();
-    let peers = timeout(DNS_TIMEOUT, peer_addresses(config))
-        .await
-        .unwrap_or_default();
+    let peers = timeout(DNS_TIMEOUT, peer_addresses(config)).await;
+    let peers = peers.unwrap_or_default();
     let probes = ROUTE_PROBE_ADDRESSES.map(|ip| SocketAddr::new(ip, gossip.port()));
     let mut sources = peers.into_iter().chain(probes).filter_map(source_ip_for);
     let ip = sources.find(is_usable)?;

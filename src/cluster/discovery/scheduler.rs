@@ -174,9 +174,7 @@ impl Scheduler {
     /// Queues the lookups and contacts that are due, for the caller to poll.
     pub(super) fn handle_timeout(&mut self, now: Duration, rng: &mut impl Rng) {
         for index in 0..self.sources.len() {
-            let Some(source) = self.sources.get_mut(index) else {
-                return;
-            };
+            let source = &mut self.sources[index];
             if source.next_lookup.is_none_or(|due| due > now) {
                 continue;
             }
@@ -227,9 +225,7 @@ impl Scheduler {
                 2
             }
         };
-        if let Some(count) = self.lookup_counts_by_outcome.get_mut(outcome) {
-            *count += 1;
-        }
+        self.lookup_counts_by_outcome[outcome] += 1;
         self.queue_contacts(index);
         self.schedule_lookup(index, now, rng);
     }
@@ -315,11 +311,9 @@ impl Scheduler {
         if services().any(|source| source.addresses.is_empty()) {
             return None;
         }
-        let others: BTreeSet<IpAddr> = services()
-            .flat_map(|source| &source.addresses)
-            .filter(|address| !self.local_addresses.contains(address))
-            .map(SocketAddr::ip)
-            .collect();
+        let listed = services().flat_map(|source| &source.addresses);
+        let remote = listed.filter(|address| !self.local_addresses.contains(address));
+        let others: BTreeSet<IpAddr> = remote.map(SocketAddr::ip).collect();
         let of_ipv4 = others.iter().filter(|ip| ip.is_ipv4()).count();
         Some(of_ipv4.max(others.len() - of_ipv4) + 1)
     }

@@ -97,16 +97,11 @@ impl ShareChangeLogger {
 /// Returns the dead members whose node has another live incarnation.
 fn stale_replicas(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> {
     let counted = |member: &&MemberStatus| member.departed_until.is_none();
-    let alive = move |replica: &ReplicaId| {
-        let others = members.iter().filter(counted);
-        others
-            .filter(|other| other.replica.node == replica.node)
-            .any(|other| other.dead_since.is_none())
-    };
-    let members = members.iter().filter(counted);
-    let dead = members.filter(|member| member.dead_since.is_some());
+    let current = move || members.iter().filter(counted);
+    let live = move || current().filter(|member| member.dead_since.is_none());
+    let dead = current().filter(|member| member.dead_since.is_some());
     let replicas = dead.map(|member| &member.replica);
-    replicas.filter(move |replica| alive(replica))
+    replicas.filter(move |replica| live().any(|other| other.replica.node == replica.node))
 }
 
 impl ShareNotice {

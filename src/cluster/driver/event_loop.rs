@@ -232,9 +232,8 @@ impl Driver {
                 }
                 Some(Received::UnverifiedSender(from)) => {
                     // If the queue is full, the next message from this unverified sender triggers another attempt.
-                    let _ = self
-                        .membership_commands
-                        .try_send(MembershipCommand::StartHandshake(from));
+                    let command = MembershipCommand::StartHandshake(from);
+                    let _ = self.membership_commands.try_send(command);
                 }
                 Some(Received::Nothing) => {}
                 None => return false,

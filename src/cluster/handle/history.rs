@@ -40,9 +40,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub async fn exchange_coverage_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
-        let texts = self
-            .query_task(&self.membership_commands, MembershipCommand::GetHistories)
-            .await?;
+        let command = MembershipCommand::GetHistories;
+        let texts = self.query_task(&self.membership_commands, command).await?;
         let (members, now) = (self.members(), wall_clock());
         let me = members.iter().find(|member| member.is_self);
         let me = me.map(|member| &member.replica);
@@ -133,9 +132,8 @@ impl ClusterHandle {
     }
 
     fn lock_coverage_history(&self) -> MutexGuard<'_, CoverageHistory> {
-        self.coverage_history
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        let history = self.coverage_history.lock();
+        history.unwrap_or_else(PoisonError::into_inner)
     }
 }
 

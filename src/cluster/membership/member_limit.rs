@@ -19,9 +19,8 @@ const SYN_ACK_MESSAGE_TAG: u8 = 1;
 
 /// Returns the size of the digest that lists `members`.
 pub(crate) fn digest_size_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) -> usize {
-    members
-        .map(|id| id.serialized_len() + DIGEST_ENTRY_FIXED_BYTES)
-        .sum()
+    let sizes = members.map(|id| id.serialized_len() + DIGEST_ENTRY_FIXED_BYTES);
+    sizes.sum()
 }
 
 /// Removes unknown members from the digest in `message` if they would not fit in this node's member list. `used_bytes` is the

@@ -13,9 +13,8 @@ use super::record_cache::PeerRecords;
 pub(super) fn read_members(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<MemberReport> {
     let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
     let states = chitchat.node_states().iter();
-    let seen: Vec<_> = states
-        .filter_map(|(id, state)| read_member(id, state, live.contains(id), records))
-        .collect();
+    let seen = states.filter_map(|(id, state)| read_member(id, state, live.contains(id), records));
+    let seen: Vec<_> = seen.collect();
     let known: std::collections::HashSet<&ReplicaId> = seen.iter().map(|seen| &seen.replica).collect();
     records.retain(|replica| known.contains(replica));
     seen
@@ -41,9 +40,8 @@ pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)>
         let history = state.get(attributes::COVERAGE_HISTORY_KEY);
         // Only gateways publish an admin address, and they publish it after the history. A node with an admin address but no
         // history is therefore an older gateway.
-        let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| {
-            !text.is_empty()
-        });
+        let is_gateway = state.get(attributes::ADMIN_ADDRESS_KEY).is_some();
+        let is_listed = history.map_or(is_gateway, |text| !text.is_empty());
         is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
     });
     histories.collect()

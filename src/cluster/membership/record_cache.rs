@@ -57,13 +57,8 @@ impl PeerRecords {
         value: VersionedValue<'_>,
     ) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
-        get_or_parse(
-            &mut self.limit_changes,
-            owner,
-            value,
-            parse,
-            &mut self.malformed_count,
-        )
+        let cache = &mut self.limit_changes;
+        get_or_parse(cache, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Removes the records of all replicas that are not `known`.

@@ -245,11 +245,8 @@ impl Membership {
                 |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
             let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
             self.channels.problems_by_replica.send_replace(problems);
-            let digests = live_values(
-                chitchat,
-                CREDENTIALS_DIGEST_KEY,
-                attributes::parse_credentials_digest,
-            );
+            let parse_digest = attributes::parse_credentials_digest;
+            let digests = live_values(chitchat, CREDENTIALS_DIGEST_KEY, parse_digest);
             self.channels.credential_digests.send_replace(digests);
             let current = live_values(chitchat, attributes::SUPPORTS_CLIENT_SYNC_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();

@@ -187,10 +187,7 @@ impl<R: Read> Reader<R> {
 }
 
 /// Reads a length-prefixed byte string of at most `bytes_max` bytes.
-pub(super) fn read_length_prefixed(
-    bytes: &mut impl Read,
-    bytes_max: usize,
-) -> Result<Vec<u8>, SnapshotError> {
+pub(super) fn read_length_prefixed(mut bytes: impl Read, bytes_max: usize) -> Result<Vec<u8>, SnapshotError> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);

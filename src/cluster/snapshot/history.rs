@@ -31,10 +31,8 @@ impl SnapshotStore {
         // If the two times differ, another Weir version wrote the snapshot, or one of the files is from a backup.
         let is_matching = saved_with == snapshot_at;
         let valid_until = (!is_matching).then(|| saved_with.min(snapshot_at));
-        let mut history =
-            saved
-                .clone()
-                .resume_after_restart(valid_until, self.are_loaded_files_intact(), now);
+        let is_intact = self.are_loaded_files_intact();
+        let mut history = saved.clone().resume_after_restart(valid_until, is_intact, now);
         let started = history.for_snapshot([(me, now)], now);
         if let Err(error) = self.write_history(&started, snapshot_at) {
             self.record_write_result(Some(error.to_string()));
@@ -51,10 +49,8 @@ impl SnapshotStore {
     /// Writes the `history` that belongs to the snapshot written at `snapshot_at`. Blocks.
     pub(super) fn write_history(&self, history: &CoverageHistory, snapshot_at: UnixMillis) -> io::Result<()> {
         self.check_writable()?;
-        let (mut file, text) = (
-            self.file.with_suffix(HISTORY_SUFFIX).create_signed()?,
-            history.to_text(),
-        );
+        let mut file = self.file.with_suffix(HISTORY_SUFFIX).create_signed()?;
+        let text = history.to_text();
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
         file.write_bytes(MAGIC)?;
         file.write_bytes(&snapshot_at.0.to_le_bytes())?;
@@ -69,10 +65,8 @@ fn read_history(mut file: File) -> Result<(UnixMillis, CoverageHistory), Snapsho
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;
     // The bound is higher than in gossip, because a stored history also lists the live nodes.
-    let history =
-        serde_json::from_slice(&format::read_length_prefixed(&mut file, 8 * HISTORY_BYTES_MAX)?).ok();
-    let history = history
-        .filter(|_| magic == *MAGIC)
-        .ok_or(SnapshotError::Strange)?;
+    let text = format::read_length_prefixed(&mut file, 8 * HISTORY_BYTES_MAX)?;
+    let history = serde_json::from_slice(&text).ok().filter(|_| magic == *MAGIC);
+    let history = history.ok_or(SnapshotError::Strange)?;
     Ok((UnixMillis(u64::from_le_bytes(snapshot_at)), history))
 }

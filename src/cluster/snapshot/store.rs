@@ -121,9 +121,8 @@ impl SnapshotStore {
 
     pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
         let state = self.lock_state().clone();
-        let hung = state
-            .write_started_at
-            .filter(|at| now.since(*at) > WRITE_TIME_MAX);
+        let started_at = state.write_started_at;
+        let hung = started_at.filter(|at| now.since(*at) > WRITE_TIME_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
         let failed = hung.or(state.write_error);
         let failed = failed.map(|why| Problem::SnapshotWriteFailed { why });

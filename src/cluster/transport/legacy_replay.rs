@@ -59,9 +59,8 @@ impl LegacyReplayGuard {
 
     /// Returns whether the rate limit allows a handshake at `now`, and records the handshake if so.
     pub(crate) fn allow_handshake(&mut self, now: Duration) -> bool {
-        let is_due = self
-            .last_handshake_at
-            .is_none_or(|last| now.saturating_sub(last) >= HANDSHAKE_INTERVAL);
+        let is_old = |last: Duration| now.saturating_sub(last) >= HANDSHAKE_INTERVAL;
+        let is_due = self.last_handshake_at.is_none_or(is_old);
         if is_due {
             self.last_handshake_at = Some(now);
         }

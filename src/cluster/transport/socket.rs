@@ -70,9 +70,8 @@ impl BoundSocket {
 
 fn grow_buffers(socket: &Socket) {
     // The kernel silently caps the size, so read it back.
-    let asked = socket
-        .set_recv_buffer_size(SOCKET_BUFFER_BYTES)
-        .and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
+    let asked = socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES);
+    let asked = asked.and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
     let reported = socket.recv_buffer_size().unwrap_or(0);
     // Linux reports twice what it granted: the other half is for its own bookkeeping (socket(7)).
     let granted = reported / if cfg!(target_os = "linux") { 2 } else { 1 };
@@ -143,10 +142,8 @@ impl Transport {
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        let sent = self
-            .socket
-            .get_ref()
-            .send_to(&datagram, self.to_socket_family(to));
+        let target = self.to_socket_family(to);
+        let sent = self.socket.get_ref().send_to(&datagram, target);
         self.count_sent(to, sent);
     }
 
