@@ -2,7 +2,7 @@
 
 use weir_auth::CredentialHash;
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Node};
+use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Location, Node};
 
 use crate::converter::Converter;
 use crate::input::{self, Diagnostics, KongFile, Substitutions, VariableLookup};
@@ -67,11 +67,8 @@ pub fn convert_all(
 pub fn export(sources: &[KongFile], variables: VariableLookup<'_>) -> Result<Conversion, ConfigErrors> {
     let mut root = input::merge_files(sources)?;
     // The dummy value is unique to each variable, and is valid as an API key, as a header value and as base64.
-    let dummy_value = |name: &str| {
-        CredentialHash::of_key(name.as_bytes())
-            .to_string()
-            .replace("sha256:", "")
-    };
+    let hash_text = |name: &str| CredentialHash::of_key(name.as_bytes()).to_string();
+    let dummy_value = |name: &str| hash_text(name).replace("sha256:", "");
     // A trial conversion finds the variables that need no value.
     let mut trial = root.clone();
     let all = |name: &str| variables(name).or_else(|| Some(dummy_value(name)));
@@ -81,13 +78,8 @@ pub fn export(sources: &[KongFile], variables: VariableLookup<'_>) -> Result<Con
 
     let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| dummy_value(name)));
     let substitutions = input::substitute(&mut root, &needed);
-    to_conversion(
-        sources,
-        &root,
-        SyncPolicyMapping::Followed,
-        substitutions,
-        variables,
-    )
+    let policies = SyncPolicyMapping::Followed;
+    to_conversion(sources, &root, policies, substitutions, variables)
 }
 
 fn to_conversion(
@@ -137,9 +129,8 @@ fn convert_root(
     variables: VariableLookup<'_>,
 ) -> Result<(TreeConversion, ConversionSummary), ConfigErrors> {
     let (document, outlines) = build_weir_document(name, root, policies, &notes);
-    let about_variables = notes
-        .substitutions
-        .collect_findings(variables, |at, problem, remedy| notes.error(at, problem, remedy));
+    let on_error = |at: &Location, problem: String, remedy: &str| notes.error(at, problem, remedy);
+    let about_variables = notes.substitutions.collect_findings(variables, on_error);
     let (mut findings, affects_requests) = notes.into_findings()?;
     let flagged = findings.iter().zip(affects_requests);
     let relevant = flagged.filter(|(_, concerns)| *concerns);

@@ -13,13 +13,8 @@ pub(crate) struct UniqueNames(HashSet<String>);
 impl UniqueNames {
     /// Returns a valid name that resembles `text` and is not taken yet.
     pub(crate) fn allocate(&mut self, text: &str) -> String {
-        let sanitize = |c: char| {
-            if c.is_ascii_alphanumeric() || "-_.".contains(c) {
-                c
-            } else {
-                '-'
-            }
-        };
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        let sanitize = |c: char| if is_allowed(c) { c } else { '-' };
         let mut name: String = text.chars().take(NAME_CHARS_MAX).map(sanitize).collect();
         if name.is_empty() {
             "unnamed".clone_into(&mut name);

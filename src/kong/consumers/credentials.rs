@@ -1,7 +1,6 @@
 //! Translates each consumer, and hashes its API keys and passwords.
 
 use weir_auth::CredentialHash;
-use weir_config::Origin;
 use weir_config::document::{InterpolatedString, Item};
 use weir_rules::UnixMillis;
 
@@ -34,12 +33,10 @@ pub(crate) fn convert_consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<I
     let mut items = Vec::new();
     let lacks_id = |consumer: &&Entity<'_>| !consumer.record.has_field("id");
     if let Some(consumer) = model.consumers.iter().find(lacks_id) {
-        consumer.record.warn(
-            "id",
-            "the consumer has no ID, so Kong would generate one",
-            "`X-Consumer-ID` is not sent for such consumers, export the IDs with `deck gateway dump \
-             --with-id`",
-        );
+        let problem = "the consumer has no ID, so Kong would generate one";
+        let instead = "`X-Consumer-ID` is not sent for such consumers, export the IDs with `deck gateway dump \
+                       --with-id`";
+        consumer.record.warn("id", problem, instead);
     }
     for (index, consumer) in model.consumers.iter().enumerate() {
         let record = &consumer.record;
@@ -83,7 +80,7 @@ fn convert_api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagno
         let (origin, expires) = (&consumer.record.location.origin, api_key_expiry(key));
         match key.text("key") {
             Some(text) if !text.is_empty() => {
-                let hash = credential_hash_item(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
+                let hash = credential_hash_item(consumer, CredentialHash::of_key(text.as_bytes()), text);
                 hashes.push(match expires {
                     None => hash,
                     Some(expires) => {
@@ -107,12 +104,8 @@ fn convert_api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagno
 
 /// Returns a configuration item with the `hash` of `credential`. If the credential comes from an environment variable, an
 /// exported file refers to that variable instead. Changing the variable then revokes the old credential.
-fn credential_hash_item(
-    origin: &Origin,
-    hash: CredentialHash,
-    credential: &str,
-    notes: &Diagnostics,
-) -> Item {
+fn credential_hash_item(consumer: &Entity<'_>, hash: CredentialHash, credential: &str) -> Item {
+    let (origin, notes) = (&consumer.record.location.origin, consumer.record.diagnostics);
     let secret = notes.substitutions.secret(credential, LiteralEncoding::Plain);
     Item::text(origin, hash).with_variable_references(InterpolatedString::literal("plain:").concat(secret))
 }
@@ -164,8 +157,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
             continue;
         }
         let hash = CredentialHash::of_password(username, password);
-        let item = credential_hash_item(&consumer.record.location.origin, hash, password, notes);
-        hashes.push((username, item));
+        hashes.push((username, credential_hash_item(consumer, hash, password)));
     }
     hashes
 }

@@ -16,10 +16,8 @@ pub(crate) fn consumer_group_name(model: &Model<'_>, group: usize) -> String {
 
 /// Returns the names of all consumer groups and ACL groups of the consumer at index `consumer`.
 pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String> {
-    let names = consumer_group_indexes(model, consumer)
-        .into_iter()
-        .map(|group| consumer_group_name(model, group));
-    let mut groups: Vec<String> = names.collect();
+    let indexes = consumer_group_indexes(model, consumer).into_iter();
+    let mut groups: Vec<String> = indexes.map(|group| consumer_group_name(model, group)).collect();
     let record = &model.consumers[consumer].record;
     let nested = record.records("acls");
     let top_level = consumer_records(&model.acls, &model.consumers[consumer]);
@@ -40,9 +38,8 @@ pub(crate) fn consumer_group_indexes(model: &Model<'_>, consumer: usize) -> Vec<
     let entity = &model.consumers[consumer];
     let named = entity.record.read_references("groups");
     let exported = consumer_records(&model.group_memberships, entity);
-    let exported: Vec<_> = exported
-        .filter_map(|one| one.read_reference("consumer_group"))
-        .collect();
+    let exported = exported.filter_map(|one| one.read_reference("consumer_group"));
+    let exported: Vec<_> = exported.collect();
     let is_in = |index: &usize| {
         let group = &model.groups[*index];
         let members = group.record.read_references("consumers");
@@ -55,9 +52,8 @@ pub(crate) fn consumer_group_indexes(model: &Model<'_>, consumer: usize) -> Vec<
 /// Returns the names of all groups, including those without consumers.
 pub(crate) fn all_group_names(model: &Model<'_>) -> Vec<String> {
     let names = (0..model.groups.len()).map(|group| consumer_group_name(model, group));
-    let mut all: Vec<String> = names
-        .chain(acl_groups(model).into_iter().map(header_safe_name))
-        .collect();
+    let acl_names = acl_groups(model).into_iter().map(header_safe_name);
+    let mut all: Vec<String> = names.chain(acl_names).collect();
     all.sort_unstable();
     all.dedup();
     all
@@ -90,9 +86,8 @@ pub(crate) fn consumer_records<'r, 'a>(
     consumer: &'r Entity<'a>,
 ) -> impl Iterator<Item = &'r Record<'a>> {
     let refers_to = |record: &&Record<'a>| {
-        record
-            .read_reference("consumer")
-            .is_some_and(|name| consumer.matches(name))
+        let reference = record.read_reference("consumer");
+        reference.is_some_and(|name| consumer.matches(name))
     };
     records.iter().filter(refers_to)
 }

@@ -14,11 +14,9 @@ const BASE64_PREFIX: &str = "base64:";
 /// Translates the JWT credentials of `consumer` into token issuers.
 pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("jwt_secrets");
-    let all = nested
-        .iter()
-        .chain(consumer_records(&model.jwt_issuers, consumer));
-    all.filter_map(|record| convert_issuer(model, record, notes))
-        .collect()
+    let top_level = consumer_records(&model.jwt_issuers, consumer);
+    let convert = |record| convert_issuer(model, record, notes);
+    nested.iter().chain(top_level).filter_map(convert).collect()
 }
 
 fn convert_issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Option<Item> {
@@ -40,20 +38,18 @@ fn convert_issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostic
     item.set("issuer", required("key", name)?);
     if algorithm.starts_with("HS") {
         let secret = required("secret", secret)?;
-        let (origin, secrets) = (
-            &record.location.origin,
-            secret_encodings(model, secret, notes).into_iter(),
-        );
+        let origin = &record.location.origin;
+        let secrets = secret_encodings(model, secret, notes).into_iter();
         let secret_items = secrets.map(|secret| Item::interpolated(origin, secret));
         item.put("secret", Item::list(origin, secret_items));
     } else {
         let key = public_key.unwrap_or_default();
         let known = TokenKey::of_pem(key).map(|key| key.is_for(algorithm));
+        let shown_algorithm = sanitize_for_message(algorithm);
         let problem = match known {
             Ok(true) => None,
             Ok(false) => Some(format!(
-                "algorithm `{}` is not supported with this key",
-                sanitize_for_message(algorithm)
+                "algorithm `{shown_algorithm}` is not supported with this key"
             )),
             Err(error) => Some(error.to_string()),
         };
@@ -71,9 +67,8 @@ fn convert_issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostic
 /// `secret_is_base64` settings.
 fn secret_encodings(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<InterpolatedString> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
-    let mut encoded: Vec<bool> = plugins
-        .map(|plugin| plugin.config.read_flag("secret_is_base64", false))
-        .collect();
+    let flags = plugins.map(|plugin| plugin.config.read_flag("secret_is_base64", false));
+    let mut encoded: Vec<bool> = flags.collect();
     encoded.sort_unstable();
     encoded.dedup();
     if encoded.is_empty() {
@@ -82,14 +77,12 @@ fn secret_encodings(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec
     // Encode secrets that Weir would otherwise alter: it decodes values that start with `base64:`, and strips trailing line
     // breaks from variables.
     let needs_encoding = secret.starts_with(BASE64_PREFIX) || secret.ends_with(['\r', '\n']);
-    let forms = encoded
-        .into_iter()
-        .map(|is_encoded| match (is_encoded, needs_encoding) {
-            (true, _) => (BASE64_PREFIX, LiteralEncoding::Plain),
-            (false, true) => (BASE64_PREFIX, LiteralEncoding::Base64),
-            (false, false) => ("", LiteralEncoding::Plain),
-        });
-    let secrets = forms.map(|(prefix, encoding)| {
+    let form = |is_encoded: bool| match (is_encoded, needs_encoding) {
+        (true, _) => (BASE64_PREFIX, LiteralEncoding::Plain),
+        (false, true) => (BASE64_PREFIX, LiteralEncoding::Base64),
+        (false, false) => ("", LiteralEncoding::Plain),
+    };
+    let secrets = encoded.into_iter().map(form).map(|(prefix, encoding)| {
         InterpolatedString::literal(prefix).concat(notes.substitutions.secret(secret, encoding))
     });
     secrets.collect()

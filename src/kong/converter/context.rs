@@ -19,7 +19,7 @@ pub(crate) struct Converter<'m, 'a> {
 
 impl<'m, 'a> Converter<'m, 'a> {
     pub(crate) fn new(model: &'m Model<'a>, notes: &'m Diagnostics) -> Self {
-        let services = convert_services(model, notes);
+        let services = convert_services(model);
         let mut drafts = build_route_drafts(model, notes);
         drafts.retain(|draft| {
             let service = model.routes[draft.kong_route].service;
@@ -37,23 +37,17 @@ impl<'m, 'a> Converter<'m, 'a> {
     pub(crate) fn route_outlines(&self) -> Vec<RouteSummaryEntry> {
         let mut outlines: Vec<RouteSummaryEntry> = Vec::new();
         let mut by_route = HashMap::new();
-        for draft in self
-            .route_drafts
-            .iter()
-            .filter(|draft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_)))
-        {
+        let is_served = |draft: &&RouteDraft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_));
+        for draft in self.route_drafts.iter().filter(is_served) {
             let closed_by = self.fail_closed_cause(draft).map(|closure| closure.remedy);
             let index = *by_route.entry(draft.kong_route).or_insert(outlines.len());
             match outlines.get_mut(index) {
                 // A route that is closed for some requests is reported as closed.
                 Some(outline) => outline.fail_closed_reason = outline.fail_closed_reason.take().or(closed_by),
-                None => {
-                    let places = self.route_key_paths(draft.kong_route);
-                    outlines.push(RouteSummaryEntry {
-                        key_paths: places,
-                        fail_closed_reason: closed_by,
-                    });
-                }
+                None => outlines.push(RouteSummaryEntry {
+                    key_paths: self.route_key_paths(draft.kong_route),
+                    fail_closed_reason: closed_by,
+                }),
             }
         }
         outlines
@@ -70,11 +64,8 @@ impl<'m, 'a> Converter<'m, 'a> {
             let upstreams = model.upstreams.iter().filter(|upstream| upstream.name == host);
             keys.extend(upstreams.map(|upstream| upstream.record.location.path.to_string()));
         }
-        keys.extend(
-            model
-                .route_plugins(route)
-                .map(|plugin| plugin.location.path.to_string()),
-        );
+        let plugins = model.route_plugins(route);
+        keys.extend(plugins.map(|plugin| plugin.location.path.to_string()));
         keys
     }
 

@@ -21,7 +21,7 @@ impl<'a> Converter<'_, 'a> {
         let mut authenticators = global.clone();
         authenticators.retain(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
         let effective = effective_plugins(authenticators);
-        if let Some(auth) = auth(self.model, &effective, acl, self.diagnostics) {
+        if let Some(auth) = auth(self.model, &effective, acl) {
             all.put("auth", auth);
         }
         for plugin in global {
@@ -59,8 +59,7 @@ impl<'a> Converter<'_, 'a> {
         let authenticators = self.auth_plugins(draft.kong_route);
         let acl = self.model.plugin_for("acl", draft.kong_route);
         let is_global = authenticators.iter().chain(&acl).all(|one| one.scope.is_global());
-        let (model, notes) = (self.model, self.diagnostics);
-        if !is_global && let Some(auth) = auth(model, &effective_plugins(authenticators), acl, notes) {
+        if !is_global && let Some(auth) = auth(self.model, &effective_plugins(authenticators), acl) {
             item.put("auth", auth);
         }
         for (kind, key, read) in ROUTE_PLUGINS {
@@ -202,10 +201,9 @@ pub(super) fn not_found_route(origin: &Origin, all: &Item) -> Item {
 
 /// Returns the value that disables `key` on a route, overriding `all_routes`.
 fn disabled_value(key: &str) -> &'static str {
-    if key == "body_bytes_max" {
-        "unlimited"
-    } else {
-        "off"
+    match key {
+        "body_bytes_max" => "unlimited",
+        _ => "off",
     }
 }
 

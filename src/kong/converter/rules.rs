@@ -68,7 +68,7 @@ impl<'a> Converter<'_, 'a> {
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
         let mut by_namespace = HashMap::new();
         for plugin in plugins {
-            let rule = rate_limiting::convert_to_rule(model, plugin, names, self.diagnostics);
+            let rule = rate_limiting::convert_to_rule(model, plugin, names);
             let namespace = rule.namespace.as_deref();
             let first = namespace.map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
             match first.filter(|index| *index < shared.len()) {

@@ -43,12 +43,7 @@ impl Diagnostics {
     }
 
     /// Records a finding about a difference that does not affect requests.
-    pub(crate) fn warn_harmless(
-        &self,
-        at: &Location,
-        problem: impl Into<String>,
-        instead: impl Into<String>,
-    ) {
+    pub(crate) fn warn_harmless(&self, at: &Location, problem: impl Into<String>, instead: &str) {
         self.harmless_keys.borrow_mut().insert(at.path.to_string());
         self.warn(at, problem, instead);
     }
@@ -60,16 +55,11 @@ impl Diagnostics {
         }
         let mut findings = self.findings.into_inner();
         // A record that is read twice is reported once.
-        let rank = |a: &ConfigError, b: &ConfigError| {
-            (&a.origin, &a.key, &a.problem).cmp(&(&b.origin, &b.key, &b.problem))
-        };
-        findings.sort_by(rank);
+        findings.sort_by(|a, b| (&a.origin, &a.key, &a.problem).cmp(&(&b.origin, &b.key, &b.problem)));
         findings.dedup();
         let harmless = self.harmless_keys.into_inner();
-        let affects_requests = findings
-            .iter()
-            .map(|finding| !harmless.contains(&finding.key))
-            .collect();
+        let is_relevant = |finding: &ConfigError| !harmless.contains(&finding.key);
+        let affects_requests = findings.iter().map(is_relevant).collect();
         Ok((findings, affects_requests))
     }
 }

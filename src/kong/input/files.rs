@@ -78,13 +78,11 @@ fn extract_embedded_config(node: Node, name: &str) -> Result<Node, ConfigErrors>
 }
 
 fn get_field<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
-    match &node.value {
-        Value::Map(entries) => entries
-            .iter()
-            .find(|entry| &*entry.key == key)
-            .map(|entry| &entry.node),
-        _ => None,
-    }
+    let Value::Map(entries) = &node.value else {
+        return None;
+    };
+    let entry = entries.iter().find(|entry| &*entry.key == key)?;
+    Some(&entry.node)
 }
 
 fn merge_nodes(mut base: Node, next: Node) -> Result<Node, ConfigErrors> {

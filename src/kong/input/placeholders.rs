@@ -202,10 +202,7 @@ fn expand(text: &str, variables: VariableLookup<'_>) -> Option<String> {
     }
     // Resolved variables become a space, so that the surrounding text cannot join into a new placeholder.
     let left = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| {
-        match lookup_value(found, variables) {
-            Some(_) => " ".to_owned(),
-            None => found[0].to_owned(),
-        }
+        lookup_value(found, variables).map_or_else(|| found[0].to_owned(), |_| " ".to_owned())
     });
     if VARIABLE_PATTERN.is_match(&left) || TEMPLATE_PATTERN.is_match(&left) {
         return Some(format!("{UNRESOLVED_MARKER}{left}"));

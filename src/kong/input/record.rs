@@ -231,10 +231,8 @@ impl<'a> Record<'a> {
     }
 
     fn expect_scalars(&self, nodes: &'a [Node], at: &Location) -> Vec<&'a str> {
-        nodes
-            .iter()
-            .filter_map(|node| self.expect_scalar(node, at))
-            .collect()
+        let texts = nodes.iter().filter_map(|node| self.expect_scalar(node, at));
+        texts.collect()
     }
 
     /// Like [`Self::texts`], but skips values with unresolved placeholders and reports a finding for each. `instead` describes

@@ -74,10 +74,8 @@ static SET_HEADER_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
 /// Whether the functions of `plugin` may deny or respond to requests.
 pub(crate) fn may_answer_requests(plugin: &Plugin<'_>) -> bool {
     let code = lua_snippets(&plugin.config);
-    code.is_empty()
-        || code
-            .iter()
-            .any(|code| RISKY_CODE_PATTERN.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, "")))
+    let is_risky = |code: &&str| RISKY_CODE_PATTERN.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, ""));
+    code.is_empty() || code.iter().any(is_risky)
 }
 
 /// Returns the `X-` request headers that the Lua functions of `plugin` set. Upstreams trust these headers. Weir does not run
@@ -85,9 +83,7 @@ pub(crate) fn may_answer_requests(plugin: &Plugin<'_>) -> bool {
 pub(crate) fn headers_set_by<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = lua_snippets(&plugin.config).into_iter();
     let names = code.flat_map(|code| SET_HEADER_PATTERN.captures_iter(code));
-    names
-        .filter_map(|found| found.get(1).map(|name| name.as_str()))
-        .collect()
+    names.filter_map(|found| Some(found.get(1)?.as_str())).collect()
 }
 
 fn lua_snippets<'a>(config: &Record<'a>) -> Vec<&'a str> {

@@ -43,13 +43,9 @@ impl Scope {
 
     /// Returns Kong's precedence of the scope. Of several plugins of one kind that match a request, the highest wins.
     pub(crate) fn precedence(self) -> u8 {
-        let has = |index: Option<usize>| index.is_some();
-        match (
-            has(self.consumer),
-            has(self.group),
-            has(self.route),
-            has(self.service),
-        ) {
+        let indexes = [self.consumer, self.group, self.route, self.service];
+        let [has_consumer, has_group, has_route, has_service] = indexes.map(|index| index.is_some());
+        match (has_consumer, has_group, has_route, has_service) {
             (true, _, true, true) => 12,
             (_, true, true, true) => 11,
             (true, _, true, _) => 10,

@@ -4,7 +4,7 @@ use weir_config::document::Item;
 use weir_config::sanitize_for_message;
 
 use crate::consumers::groups::{self, plugin_that_may_deny};
-use crate::input::{Diagnostics, Record};
+use crate::input::Record;
 use crate::model::{Model, Plugin};
 use crate::section::PutIfPresent as _;
 
@@ -23,12 +23,7 @@ pub(crate) fn anonymous_consumer_ref<'a>(plugin: &Plugin<'a>) -> Option<&'a str>
 }
 
 /// Builds the `auth` section from the effective authentication `plugins` and from `acl`. Returns `None` if `plugins` is empty.
-pub(crate) fn auth(
-    model: &Model<'_>,
-    plugins: &[&Plugin<'_>],
-    acl: Option<&Plugin<'_>>,
-    notes: &Diagnostics,
-) -> Option<Item> {
+pub(crate) fn auth(model: &Model<'_>, plugins: &[&Plugin<'_>], acl: Option<&Plugin<'_>>) -> Option<Item> {
     let origin = &plugins.first()?.config.location.origin;
     let (mut from, mut hides, mut anonymous) = (Vec::new(), false, None);
     let mut runs_on_preflight = false;
@@ -54,26 +49,20 @@ pub(crate) fn auth(
         // Kong runs all plugins for an anonymous client, and the last one selects the consumer.
         anonymous =
             anonymous_consumer_ref(plugin).and_then(|reference| anonymous_name(model, config, reference));
-        config.ignore_fields(&[
-            "realm",
-            "identity_realms",
-            "secret_is_base64",
-            "brute_force_protection",
-        ]);
+        config.ignore_fields(&["realm", "identity_realms"]);
+        config.ignore_fields(&["secret_is_base64", "brute_force_protection"]);
         config.reject_unknown_fields();
     }
     let mut seen = std::collections::HashSet::new();
     from.retain(|source| seen.insert(source.clone()));
     item.put("from", Item::texts(origin, from));
-    let needs_each = plugins.len() > 1
-        && plugins
-            .iter()
-            .all(|plugin| anonymous_consumer_ref(plugin).is_none());
+    let is_strict = |plugin: &&Plugin<'_>| anonymous_consumer_ref(plugin).is_none();
+    let needs_each = plugins.len() > 1 && plugins.iter().all(is_strict);
     item.set_if_true("each_kind", needs_each);
     item.set_if_true("hide_credentials", hides);
     item.set_if_some("anonymous", anonymous);
     match acl {
-        Some(acl) => put_acl_groups(acl, &mut item, notes),
+        Some(acl) => put_acl_groups(acl, &mut item),
         // Kong applies `acl` to CORS preflight requests too, so they bypass authentication only without `acl`.
         None if !runs_on_preflight => item.set("options_pass", true),
         None => {}
@@ -82,8 +71,8 @@ pub(crate) fn auth(
 }
 
 /// Adds the allowed or denied groups of `acl` to `item`.
-fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
-    let config = &acl.config;
+fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item) {
+    let (config, notes) = (&acl.config, acl.config.diagnostics);
     let [allow, deny] = acl.allow_and_deny_lists();
     // Groups that do not belong to consumers come from plugins that Weir does not support.
     config.ignore_fields(&[

@@ -38,13 +38,8 @@ pub(crate) struct Rule {
 }
 
 /// Converts `plugin` to a rule. The caller restricts it to the routes of the plugin's scope.
-pub(crate) fn convert_to_rule(
-    model: &Model<'_>,
-    plugin: &Plugin<'_>,
-    names: &mut UniqueNames,
-    notes: &Diagnostics,
-) -> Rule {
-    let config = &plugin.config;
+pub(crate) fn convert_to_rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNames) -> Rule {
+    let (config, notes) = (&plugin.config, plugin.config.diagnostics);
     let mut item = Item::section(&plugin.location.origin);
     let name = names.allocate(&rule_name(model, plugin));
     item.set("name", &name);
@@ -59,19 +54,10 @@ pub(crate) fn convert_to_rule(
         put_advanced_settings(plugin, &mut item, notes)
     } else {
         put_windows(plugin, &mut item, notes);
-        config.ignore_fields(&[
-            "sync_rate",
-            "redis",
-            "redis_host",
-            "redis_port",
-            "redis_password",
-            "redis_username",
-            "redis_timeout",
-            "redis_database",
-            "redis_ssl",
-            "redis_ssl_verify",
-            "redis_server_name",
-        ]);
+        config.ignore_fields(&["sync_rate", "redis", "redis_host", "redis_port"]);
+        config.ignore_fields(&["redis_password", "redis_username"]);
+        config.ignore_fields(&["redis_timeout", "redis_database"]);
+        config.ignore_fields(&["redis_ssl", "redis_ssl_verify", "redis_server_name"]);
         // Before Kong 3.0, the default policy was `cluster`.
         let is_legacy = model.has_unprefixed_regex_paths;
         let default = if is_legacy { "cluster" } else { "local" };
@@ -110,10 +96,9 @@ fn rule_name(model: &Model<'_>, plugin: &Plugin<'_>) -> String {
     let mut parts: Vec<&str> = parts.into_iter().flatten().collect();
     parts.retain(|part| !part.is_empty());
     if parts.is_empty() {
-        "everything".to_owned()
-    } else {
-        parts.join("-")
+        parts.push("everything");
     }
+    parts.join("-")
 }
 
 fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {

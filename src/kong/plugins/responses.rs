@@ -12,10 +12,8 @@ const JSON_CONTENT_TYPE: &str = "application/json; charset=utf-8";
 pub(crate) fn convert_redirect(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
-    let (location, keeps_path) = (
-        config.text("location")?,
-        config.read_flag("keep_incoming_path", false),
-    );
+    let location = config.text("location")?;
+    let keeps_path = config.read_flag("keep_incoming_path", false);
     config.reject_unknown_fields();
     let item = redirect_to(location, status, keeps_path, &config.location.origin)?;
     if !keeps_path && location.contains(['?', '#']) {

@@ -32,9 +32,8 @@ fn convert_bot_detection(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.location.origin);
     for (key, patterns) in plugin.allow_and_deny_lists() {
-        let (known, unknown): (Vec<_>, Vec<_>) = patterns
-            .into_iter()
-            .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
+        let is_supported = |pattern: &&str| AgentPattern::try_new(pattern).is_ok();
+        let (known, unknown): (Vec<_>, Vec<_>) = patterns.into_iter().partition(is_supported);
         for pattern in unknown {
             let shown_pattern = sanitize_for_message(pattern);
             let problem = format!("unsupported regular expression `{shown_pattern}`");
@@ -129,15 +128,12 @@ fn convert_cors_origin(text: &str, origin: &Origin) -> Item {
     let mut bytes = text.bytes();
     let is_plain = bytes.all(|b| b.is_ascii_alphanumeric() || b".:/-".contains(&b));
     let escaped = regex::escape(text);
+    let unanchored = text.trim_start_matches('^').trim_end_matches('$');
     let pattern = match text.contains(':') {
         true if is_plain => return Item::text(origin, text.trim_end_matches('/')),
-        true => text.trim_start_matches('^').trim_end_matches('$').to_owned(),
+        true => unanchored.to_owned(),
         false => {
-            let host = if is_plain {
-                &escaped
-            } else {
-                text.trim_start_matches('^').trim_end_matches('$')
-            };
+            let host = if is_plain { escaped.as_str() } else { unanchored };
             format!("[a-z]+://(?:{host})(?::[0-9]+)?")
         }
     };

@@ -47,7 +47,7 @@ pub(crate) fn build_route_drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<
     let names = &mut UniqueNames::default();
     let mut drafts = Vec::new();
     for route in 0..model.routes.len() {
-        drafts.extend(split_route(model, route, names, notes));
+        drafts.extend(split_route(model, route, names));
     }
     let matches: Vec<Matcher> = drafts.iter().flat_map(|draft| draft.matches.clone()).collect();
     if matches.len() > TOTAL_MATCHES_MAX {
@@ -65,19 +65,14 @@ pub(crate) fn build_route_drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<
     drafts
 }
 
-fn split_route(
-    model: &Model<'_>,
-    route: usize,
-    names: &mut UniqueNames,
-    notes: &Diagnostics,
-) -> Vec<RouteDraft> {
+fn split_route(model: &Model<'_>, route: usize, names: &mut UniqueNames) -> Vec<RouteDraft> {
     let entity = &model.routes[route].entity;
     let record = &entity.record;
     let at = record.location.clone();
     let reader = MatchReader {
         has_unprefixed_regex_paths: model.has_unprefixed_regex_paths,
         has_access_control: model.access_control_plugin(route).is_some(),
-        diagnostics: notes,
+        diagnostics: record.diagnostics,
     };
     let Some(conditions) = reader.read_conditions(record) else {
         return Vec::new();
@@ -138,18 +133,14 @@ fn split_route(
     } else {
         RequestHandling::KeepPath
     };
+    let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
         (false, _, _) => add(name, RequestHandling::KeepPath, [prefixes, patterns].concat()),
         (true, _, true) => add(name, prefix_handling, prefixes),
-        (true, true, false) => add(
-            name,
-            RequestHandling::StripRegexMatch(regexes(&patterns)),
-            patterns,
-        ),
+        (true, true, false) => add(name, regex_handling, patterns),
         (true, false, false) => {
             let regex_name = names.allocate(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
-            let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
             add(regex_name, regex_handling, patterns);
         }
     }

@@ -10,7 +10,7 @@ use regex::Regex;
 use weir_config::document::InterpolatedString;
 use weir_config::{Location, Pattern, required_prefix, sanitize_for_message};
 
-use super::expression::{self, Comparison};
+use super::expression;
 use super::path_regex::percent_encode_pattern;
 use super::priority::{Host, Matcher, Path};
 use crate::input::{Diagnostics, LiteralEncoding, Record};
@@ -65,13 +65,9 @@ impl MatchLists {
             if !list.is_empty() {
                 return None;
             }
-            for Comparison {
-                field,
-                operator,
-                value,
-            } in any
-            {
-                list.push(match (field.as_str(), operator.as_str()) {
+            for comparison in any {
+                let value = comparison.value;
+                list.push(match (comparison.field.as_str(), comparison.operator.as_str()) {
                     ("http.path", "==") => format!("~{}$", regex::escape(&value)),
                     ("http.path", "^=") | ("http.host" | "http.method", "==") => value,
                     ("http.path", "~") => match value.strip_prefix('^') {
@@ -211,13 +207,8 @@ impl MatchReader<'_> {
         }
         headers.sort_by(|a, b| (&a.0, &a.1.text).cmp(&(&b.0, &b.1.text)));
         let has_paths = !lists.paths.is_empty();
-        let kinds = [
-            has_methods,
-            !hosts.is_empty(),
-            has_headers,
-            has_paths,
-            has_server_names,
-        ];
+        let has_hosts = !hosts.is_empty();
+        let kinds = [has_methods, has_hosts, has_headers, has_paths, has_server_names];
         let is_known = (!is_closed || self.has_access_control) && !(paths.is_empty() && closed.is_empty());
         is_known.then(|| MatchConditions {
             hosts,
@@ -328,11 +319,8 @@ fn parse_hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Ho
             let remedy = "put the wildcard at the start or end, as Kong requires";
             notes.error(at, problem, remedy);
         }
-        let (host, port) = match text.split_once(':') {
-            Some((host, port)) => (host.to_owned(), Some(port)),
-            None => (text.clone(), None),
-        };
-        if let Some(port) = port {
+        let host = text.split(':').next().unwrap_or_default().to_owned();
+        if let Some((_, port)) = text.split_once(':') {
             let shown_port = sanitize_for_message(port);
             let problem = format!("matching by port ({shown_port}) is not supported");
             notes.warn(at, problem, "the route matches the host on any port");

@@ -19,9 +19,8 @@ pub(crate) fn percent_encode_pattern(pattern: &str) -> String {
         match c {
             '\\' => {
                 let escaped = after.chars().next().unwrap_or_default();
-                rest = after
-                    .get(escaped.len_utf8().min(after.len())..)
-                    .unwrap_or_default();
+                let escaped_bytes = escaped.len_utf8().min(after.len());
+                rest = after.get(escaped_bytes..).unwrap_or_default();
                 match escaped {
                     's' => output.push_str("(?:%20)"),
                     c if PERCENT_ENCODED_CHARS.contains(c) || !c.is_ascii() => {
@@ -70,18 +69,14 @@ fn push_char_class(output: &mut String, class: &str) {
     let others: Vec<char> = class.chars().filter(is_encoded).collect();
     let has_space = class.contains("\\s") && !others.contains(&' ');
     let chars: Vec<char> = class.chars().collect();
-    let has_range = chars
-        .windows(3)
-        .any(|chars| matches!(chars, [a, '-', b] if is_encoded(a) || is_encoded(b)));
+    let mut triples = chars.windows(3);
+    let has_range = triples.any(|chars| matches!(chars, [a, '-', b] if is_encoded(a) || is_encoded(b)));
     if class.starts_with('^') || has_range || (others.is_empty() && !has_space) {
         let _ = write!(output, "[{class}]");
         return;
     }
-    let plain: String = class
-        .replace("\\s", "")
-        .chars()
-        .filter(|c| !is_encoded(c))
-        .collect();
+    let mut plain = class.replace("\\s", "");
+    plain.retain(|c| !is_encoded(&c));
     output.push_str("(?:");
     if !plain.is_empty() {
         let _ = write!(output, "[{plain}]|");
@@ -115,10 +110,8 @@ pub fn allow_any_suffix(pattern: &str) -> String {
 /// Builds the rewrite that removes the prefix that one of `patterns` matches.
 pub(crate) fn strip_prefix_rewrite(location: &Location, patterns: &[String]) -> Item {
     let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
-    let unnamed = patterns
-        .iter()
-        .map(|pattern| names.replace_all(pattern, "(").into_owned());
-    let unnamed: Vec<_> = unnamed.collect();
+    let remove_names = |pattern: &String| names.replace_all(pattern, "(").into_owned();
+    let unnamed: Vec<_> = patterns.iter().map(remove_names).collect();
     let mut rewrite = Item::section(&location.origin);
     rewrite.set("regex", format!("(?:{})(?P<rest>.*)", unnamed.join("|")));
     rewrite.set("replacement", "${rest}");

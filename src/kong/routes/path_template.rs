@@ -48,17 +48,12 @@ pub(crate) struct BadTemplate;
 /// Returns the group name or number in `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]`.
 fn capture_name(text: &str) -> Option<&str> {
     let rest = text.strip_prefix("uri_captures")?;
-    let quoted = |text: &'_ str, quote: char| text.strip_prefix(quote)?.strip_suffix(quote).map(str::len);
     let name = match rest.strip_prefix('.') {
         Some(name) => name,
         None => {
             let inner = rest.strip_prefix('[')?.strip_suffix(']')?;
-            let is_quoted = quoted(inner, '\'').or(quoted(inner, '"')).is_some();
-            if is_quoted {
-                inner.get(1..inner.len() - 1)?
-            } else {
-                inner
-            }
+            let unquote = |quote: char| inner.strip_prefix(quote)?.strip_suffix(quote);
+            unquote('\'').or(unquote('"')).unwrap_or(inner)
         }
     };
     let is_name = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');

@@ -101,9 +101,8 @@ impl Matcher {
         &'u self,
         other: &'u Self,
     ) -> impl Iterator<Item = (Option<&'u Host>, Option<&'u Host>)> {
-        let pairs = self
-            .hosts_or_any()
-            .flat_map(|a| other.hosts_or_any().map(move |b| (a, b)));
+        let hosts = self.hosts_or_any();
+        let pairs = hosts.flat_map(|a| other.hosts_or_any().map(move |b| (a, b)));
         pairs.filter(|pair| match pair {
             (Some(a), Some(b)) => a.overlaps(b),
             _ => true,
@@ -123,11 +122,8 @@ impl Matcher {
                 Path::Regex(_) => (1, 0),
                 Path::Prefix(start) => (0, start.len()),
             };
-            let conditions = (
-                !matcher.methods.is_empty(),
-                matcher.headers.len(),
-                matcher.is_http_only,
-            );
+            let has_methods = !matcher.methods.is_empty();
+            let conditions = (has_methods, matcher.headers.len(), matcher.is_http_only);
             (Host::precedence(host), path, conditions)
         };
         let before = |(own, others): (Option<&Host>, Option<&Host>)| {

@@ -42,9 +42,8 @@ pub(crate) fn put_health_checks(record: &Record<'_>, item: &mut Item, notes: &Di
     let failures = lowest_nonzero_threshold(&unhealthy, &FAILURE_THRESHOLD_KEYS);
     let checks_statuses = lowest_nonzero_threshold(&unhealthy, &["http_failures"]).is_some() && kind != "tcp";
     let failed = failure_statuses(&unhealthy, &ACTIVE_FAILURE_STATUSES);
-    [&healthy, &unhealthy, &active, &checks]
-        .iter()
-        .for_each(|record| record.reject_unknown_fields());
+    let records = [&healthy, &unhealthy, &active, &checks];
+    records.into_iter().for_each(Record::reject_unknown_fields);
     // Without a failure threshold, a check never marks a server unhealthy.
     let Some((interval, failures)) = shortest.zip(failures) else {
         return;
@@ -77,9 +76,8 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let failures = lowest_nonzero_threshold(&unhealthy, &FAILURE_THRESHOLD_KEYS).unwrap_or(0);
     let statuses = failure_statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
     passive.ignore_fields(&["type"]);
-    [&healthy, &unhealthy, passive]
-        .iter()
-        .for_each(|record| record.reject_unknown_fields());
+    let records = [&healthy, &unhealthy, passive];
+    records.into_iter().for_each(Record::reject_unknown_fields);
     let mut ejection = Item::section(&passive.location.origin);
     ejection.set("failures", failures);
     // Other statuses are client errors, for which Weir does not eject a server.

@@ -17,9 +17,8 @@ const TRIES_MAX: u64 = 10;
 
 pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
     let read = |key: &'static str, max: u64| {
-        let millis = record
-            .parse::<u64>(key, "number of milliseconds")
-            .unwrap_or(DEFAULT_TIMEOUT_MS);
+        let millis = record.parse::<u64>(key, "number of milliseconds");
+        let millis = millis.unwrap_or(DEFAULT_TIMEOUT_MS);
         if millis > max {
             let problem = format!("the timeout of {millis} ms exceeds the maximum");
             record.warn(key, problem, format!("{max} ms is used"));
@@ -98,29 +97,17 @@ pub(super) fn put_load_balancing(record: &Record<'_>, item: &mut Item) {
         "round-robin" | "consistent-hashing" => {}
         other => {
             let problem = format!("unsupported algorithm `{}`", sanitize_for_message(other));
-            record.warn(
-                "algorithm",
-                problem,
-                "round robin is used, unless `hash_on` is set",
-            );
+            let instead = "round robin is used, unless `hash_on` is set";
+            record.warn("algorithm", problem, instead);
         }
     }
     let mut keys = Vec::new();
-    for (key, named) in [
-        (
-            "hash_on",
-            ["hash_on_header", "hash_on_cookie", "hash_on_query_arg"],
-        ),
-        (
-            "hash_fallback",
-            [
-                "hash_fallback_header",
-                "hash_on_cookie",
-                "hash_fallback_query_arg",
-            ],
-        ),
+    for (key, header_key, argument_key) in [
+        ("hash_on", "hash_on_header", "hash_on_query_arg"),
+        ("hash_fallback", "hash_fallback_header", "hash_fallback_query_arg"),
     ] {
-        let [header, cookie, argument] = named.map(|key| record.text(key));
+        let [header, cookie, argument] =
+            [header_key, "hash_on_cookie", argument_key].map(|key| record.text(key));
         let by = record.text(key).unwrap_or("none");
         let name = match by {
             "none" => break,

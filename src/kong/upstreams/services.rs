@@ -45,7 +45,7 @@ impl ServiceTarget {
 }
 
 /// Converts each service of `model`, in order.
-pub(crate) fn convert_services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTarget> {
+pub(crate) fn convert_services(model: &Model<'_>) -> Vec<ServiceTarget> {
     let names = &mut UniqueNames::default();
     let read = |service: &Entity<'_>| {
         let record = &service.record;
@@ -55,7 +55,7 @@ pub(crate) fn convert_services(model: &Model<'_>, notes: &Diagnostics) -> Vec<Se
             record.warn("enabled", problem, instead);
             return ServiceTarget::Disabled;
         }
-        let upstream = convert_to_upstream(model, service, names, notes);
+        let upstream = convert_to_upstream(model, service, names);
         upstream.map_or(ServiceTarget::Unavailable, ServiceTarget::Available)
     };
     model.services.iter().map(read).collect()
@@ -70,13 +70,8 @@ struct ServiceUrl<'a> {
 }
 
 /// Converts `service` to an upstream. Returns `None` if it has no usable protocol, address or target.
-fn convert_to_upstream(
-    model: &Model<'_>,
-    service: &Entity<'_>,
-    names: &mut UniqueNames,
-    notes: &Diagnostics,
-) -> Option<Upstream> {
-    let record = &service.record;
+fn convert_to_upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut UniqueNames) -> Option<Upstream> {
+    let (record, notes) = (&service.record, service.record.diagnostics);
     let protocol = read_protocol(record, notes)?;
     let address = read_service_url(record, protocol, notes)?;
     let balanced = model.upstreams.iter().position(|one| one.name == address.host);
