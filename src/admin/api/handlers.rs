@@ -83,13 +83,8 @@ impl Api {
 
     pub(super) async fn list_most_used_limits(&self, call: EndpointCall) -> ApiResult {
         let (max_rows, order) = parse_row_limit_and_sort(&call.query).map_err(AdminError::Invalid)?;
-        Ok(ok(&rank_most_used_limits(
-            &self.node,
-            &self.counter_scanner,
-            max_rows,
-            order,
-        )
-        .await))
+        let ranking = rank_most_used_limits(&self.node, &self.counter_scanner, max_rows, order);
+        Ok(ok(&ranking.await))
     }
 
     /// Returns the state of all limits of the client in the `name` parameter.
@@ -139,9 +134,8 @@ impl Api {
     pub(super) async fn preview(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let (change, _) = read_limits_change(request).await?;
         let windows = self.node.windows_after(&rule, change)?;
-        Ok(ok(
-            &preview(&self.node, &self.counter_scanner, &rule, windows).await?
-        ))
+        let view = preview(&self.node, &self.counter_scanner, &rule, windows).await?;
+        Ok(ok(&view))
     }
 
     pub(super) async fn reset(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
@@ -170,17 +164,12 @@ impl Api {
     /// Changes the runtime limits of one client, or bans it.
     pub(super) async fn override_or_ban_client(&self, call: EndpointCall) -> ApiResult {
         let caller = call.request.extensions().get().copied();
+        let limits_example = r#"{"client":"acme","windows":["12/month"]}"#;
         let (change, example) = match *call.request.method() {
             Method::POST => (ClientChange::Ban, r#"{"client":"acme","seconds":3600}"#),
             Method::DELETE => (ClientChange::Unset, ""),
-            Method::PATCH => (
-                ClientChange::MergeLimits,
-                r#"{"client":"acme","windows":["12/month"]}"#,
-            ),
-            _ => (
-                ClientChange::SetLimits,
-                r#"{"client":"acme","windows":["12/month"]}"#,
-            ),
+            Method::PATCH => (ClientChange::MergeLimits, limits_example),
+            _ => (ClientChange::SetLimits, limits_example),
         };
         let request = match change {
             ClientChange::Unset => parse_client_override_query(&call.query)?,
@@ -203,9 +192,8 @@ impl Api {
     }
 
     pub(super) async fn get_usage_report(&self, call: EndpointCall) -> ApiResult {
-        let page = self
-            .usage_report_cache
-            .page(&self.node, &self.counter_scanner, &call.query);
+        let cache = &self.usage_report_cache;
+        let page = cache.page(&self.node, &self.counter_scanner, &call.query);
         Ok(ok(&page.await?))
     }
 

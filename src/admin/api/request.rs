@@ -143,9 +143,8 @@ pub(super) fn parse_sync_mode(body: &[u8]) -> Result<SyncMode, String> {
     if name.starts_with('{') {
         let expected = r#"expected {"mode":"local"}, `gossip` or `bounded`"#;
         let invalid = |error| format!("invalid request body: {error}; {expected}");
-        name = serde_json::from_str::<SetSyncModeRequest>(&name)
-            .map_err(invalid)?
-            .mode;
+        let request = serde_json::from_str::<SetSyncModeRequest>(&name);
+        name = request.map_err(invalid)?.mode;
     }
     name.parse().map_err(|error: RuleError| error.to_string())
 }

@@ -19,108 +19,46 @@ use super::response::{
 use Handler::{Async, Immediate};
 
 /// The path, the allowed methods and the handler of each endpoint.
-pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
-    ("/", READ_METHODS, Immediate(|_| status_page_response())),
-    (
-        "/livez",
-        READ_METHODS,
-        Immediate(|_| ok(&serde_json::json!({"alive": true}))),
-    ),
-    (
-        "/readyz",
-        READ_METHODS,
-        Immediate(|api| api.readiness(api.node.missing().is_empty())),
-    ),
-    (
-        "/servingz",
-        READ_METHODS,
-        Immediate(|api| api.readiness(api.node.serves())),
-    ),
-    ("/metrics", READ_METHODS, Immediate(Api::metrics)),
-    (
-        "/v1/status",
-        READ_METHODS,
-        Immediate(|api| ok(&api.node.status())),
-    ),
-    ("/v1/peers", READ_METHODS, Immediate(|api| ok(&api.node.peers()))),
-    (
-        "/v1/limits",
-        READ_METHODS,
-        Async(|api, call| Box::pin(api.list_most_used_limits(call))),
-    ),
-    (
-        RULE_PATH,
-        "GET, HEAD, PUT, PATCH, DELETE",
-        Async(|api, call| Box::pin(api.rule(call))),
-    ),
-    (RESET_PATH, "POST", Async(|api, call| Box::pin(api.reset(call)))),
-    (UNBAN_PATH, "POST", Async(|api, call| Box::pin(api.unban(call)))),
-    (
-        BAN_PATH,
-        "POST",
-        Async(|api, call| Box::pin(api.override_or_ban_client(call))),
-    ),
-    (
-        CLIENT_OVERRIDE_PATH,
-        "PUT, PATCH, DELETE",
-        Async(|api, call| Box::pin(api.override_or_ban_client(call))),
-    ),
-    (
-        "/v1/overrides",
-        READ_METHODS,
-        Async(|api, call| Box::pin(api.list_client_overrides(call))),
-    ),
-    (
-        "/v1/usage",
-        READ_METHODS,
-        Async(|api, call| Box::pin(api.get_usage_report(call))),
-    ),
-    ("/v1/units", READ_METHODS, Immediate(Api::list_money_rules)),
-    (
-        "/v1/traffic",
-        READ_METHODS,
-        Async(|api, _| Box::pin(api.get_traffic_stats())),
-    ),
-    (
-        "/v1/bans",
-        READ_METHODS,
-        Async(|api, call| Box::pin(api.list_bans(call))),
-    ),
-    (
-        LIMIT_PREVIEW_PATH,
-        "PUT, PATCH",
-        Async(|api, call| Box::pin(api.preview(call))),
-    ),
-    (
-        "/v1/clients",
-        READ_METHODS,
-        Async(|api, call| Box::pin(api.client_report(call))),
-    ),
-    (
-        "/v1/config",
-        READ_METHODS,
-        Async(|api, _| Box::pin(api.get_config())),
-    ),
-    (
-        "/v1/audit",
-        READ_METHODS,
-        Immediate(Api::get_over_admission_audit),
-    ),
-    (
-        "/v1/mode",
-        "GET, HEAD, PUT",
-        Async(|api, call| Box::pin(api.mode(call))),
-    ),
-    (
-        "/v1/roster",
-        READ_METHODS,
-        Async(|api, _| Box::pin(api.get_roster())),
-    ),
-    (
-        "/v1/roster/forget",
-        "POST",
-        Async(|api, call| Box::pin(api.forget_node(call))),
-    ),
+pub(super) static ENDPOINTS: [Endpoint; 25] = [
+    read_endpoint("/", |_| status_page_response()),
+    read_endpoint("/livez", |_| ok(&serde_json::json!({"alive": true}))),
+    read_endpoint("/readyz", |api| api.readiness(api.node.missing().is_empty())),
+    read_endpoint("/servingz", |api| api.readiness(api.node.serves())),
+    read_endpoint("/metrics", Api::metrics),
+    read_endpoint("/v1/status", |api| ok(&api.node.status())),
+    read_endpoint("/v1/peers", |api| ok(&api.node.peers())),
+    async_read_endpoint("/v1/limits", |api, call| {
+        Box::pin(api.list_most_used_limits(call))
+    }),
+    async_endpoint(RULE_PATH, "GET, HEAD, PUT, PATCH, DELETE", |api, call| {
+        Box::pin(api.rule(call))
+    }),
+    async_endpoint(RESET_PATH, "POST", |api, call| Box::pin(api.reset(call))),
+    async_endpoint(UNBAN_PATH, "POST", |api, call| Box::pin(api.unban(call))),
+    async_endpoint(BAN_PATH, "POST", |api, call| {
+        Box::pin(api.override_or_ban_client(call))
+    }),
+    async_endpoint(CLIENT_OVERRIDE_PATH, "PUT, PATCH, DELETE", |api, call| {
+        Box::pin(api.override_or_ban_client(call))
+    }),
+    async_read_endpoint("/v1/overrides", |api, call| {
+        Box::pin(api.list_client_overrides(call))
+    }),
+    async_read_endpoint("/v1/usage", |api, call| Box::pin(api.get_usage_report(call))),
+    read_endpoint("/v1/units", Api::list_money_rules),
+    async_read_endpoint("/v1/traffic", |api, _| Box::pin(api.get_traffic_stats())),
+    async_read_endpoint("/v1/bans", |api, call| Box::pin(api.list_bans(call))),
+    async_endpoint(LIMIT_PREVIEW_PATH, "PUT, PATCH", |api, call| {
+        Box::pin(api.preview(call))
+    }),
+    async_read_endpoint("/v1/clients", |api, call| Box::pin(api.client_report(call))),
+    async_read_endpoint("/v1/config", |api, _| Box::pin(api.get_config())),
+    read_endpoint("/v1/audit", Api::get_over_admission_audit),
+    async_endpoint("/v1/mode", "GET, HEAD, PUT", |api, call| Box::pin(api.mode(call))),
+    async_read_endpoint("/v1/roster", |api, _| Box::pin(api.get_roster())),
+    async_endpoint("/v1/roster/forget", "POST", |api, call| {
+        Box::pin(api.forget_node(call))
+    }),
 ];
 
 const READ_METHODS: &str = "GET, HEAD";
@@ -129,10 +67,29 @@ pub(super) enum Handler {
     /// A synchronous handler that needs only the node's local state.
     Immediate(fn(&Api) -> AdminResponse),
     /// An asynchronous handler that may read the request or wait for other threads or nodes.
-    Async(for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>),
+    Async(AsyncHandler),
 }
 
 type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ApiResult> + Send + 'a>>;
+type AsyncHandler = for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>;
+
+/// The path, allowed methods and handler of an endpoint.
+type Endpoint = (&'static str, &'static str, Handler);
+
+/// Returns a read-only endpoint that responds immediately.
+const fn read_endpoint(path: &'static str, handler: fn(&Api) -> AdminResponse) -> Endpoint {
+    (path, READ_METHODS, Immediate(handler))
+}
+
+/// Returns a read-only endpoint with an asynchronous handler.
+const fn async_read_endpoint(path: &'static str, handler: AsyncHandler) -> Endpoint {
+    async_endpoint(path, READ_METHODS, handler)
+}
+
+/// Returns an endpoint with an asynchronous handler.
+const fn async_endpoint(path: &'static str, methods: &'static str, handler: AsyncHandler) -> Endpoint {
+    (path, methods, Async(handler))
+}
 
 /// Templates for the paths of a rule. The actual paths contain its percent-encoded name.
 const RULE_PATH: &str = "/v1/limits/RULE";

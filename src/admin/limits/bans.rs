@@ -17,9 +17,8 @@ pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &CounterTableScanner, ma
     bans.sort_by_key(|ban| Reverse(ban.until));
     bans.truncate(max_rows);
     let mut survey = Survey::default();
-    survey
-        .find_client_names(node, bans.iter().map(|ban| (ban.rule, ban.key)).collect())
-        .await;
+    let keys = bans.iter().map(|ban| (ban.rule, ban.key)).collect();
+    survey.find_client_names(node, keys).await;
     let rules = node.limiter().rules();
     let view = |ban: &Ban| {
         let rule = rules.get(ban.rule)?;

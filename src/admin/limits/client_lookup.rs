@@ -1,6 +1,6 @@
 //! Looks up one client by name: its keys, its tier, and the state of each of its limits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -39,10 +39,7 @@ struct CandidateKeys {
 pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &CounterTableScanner, name: &str) -> ClientReport {
     let mut report = ClientReport {
         client: name.to_owned(),
-        windows: Vec::new(),
-        rejected_by: None,
-        overrides: Vec::new(),
-        notes: Vec::new(),
+        ..ClientReport::default()
     };
     let question = name_search_query(node.limiter(), name);
     let mut survey = Survey::from_peers(&**node, question.clone()).await;
@@ -115,9 +112,8 @@ fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHa
         let derived = admin.candidate_keys(family.rule, name);
         let mut others = matches.clone();
         if has_non_client_key(family.rule) {
-            let denied = survey
-                .denied_keys()
-                .filter(|(index, _)| family.members.iter().any(|it| it.0 == *index));
+            let denied = survey.denied_keys();
+            let denied = denied.filter(|(index, _)| family.members.iter().any(|it| it.0 == *index));
             others = denied.map(|(_, key)| key).collect();
             if family.rule.count_by == CountBy::All {
                 others.extend(admin.candidate_keys(family.rule, "all"));
@@ -148,9 +144,8 @@ async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[
         }
     }
     if !keys.is_empty() {
-        survey
-            .query_peers(node, survey_query_for_keys(node.limiter(), &keys))
-            .await;
+        let question = survey_query_for_keys(node.limiter(), &keys);
+        survey.query_peers(node, question).await;
     }
 }
 
@@ -355,18 +350,13 @@ fn window_view(
         rule: Some(rule.name.clone()),
         by: Some(rule.count_by.to_string()),
         key: key.to_string(),
-        name: None,
         period: Some(state.period.to_string()),
         window_start: rfc3339(window.start),
         window_end: rfc3339(window.end),
         limit: Some(state.limit),
-        own: 0,
-        peers: 0,
-        total: 0,
         remaining: Some(state.remaining),
-        rights: None,
         resets: counters.resets(id, window, key),
-        replicas: BTreeMap::new(),
+        ..LimitView::default()
     };
     (view, counters.find(&row))
 }

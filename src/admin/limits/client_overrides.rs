@@ -207,6 +207,10 @@ fn read_limits(
     }
     let tracked = family.last_seen_tier(limiter, key, now);
     let tiers = tracked.map_or_else(|| family.members.clone(), |tier| vec![tier]);
+    let is_enforced_by = |tiers: &[(usize, &Rule)], limit: WindowLimit| {
+        let mut tiers = tiers.iter();
+        tiers.any(|(_, tier)| limiter.clients().is_limit_enforced(tier, limit))
+    };
     let mut limits: Vec<WindowLimit> = Vec::new();
     for text in &request.windows {
         let limit: WindowLimit = MicroDollars::to_hits(text, counts_money)
@@ -214,10 +218,7 @@ fn read_limits(
             .map_err(|error: RuleError| AdminError::Invalid(error.to_string()))?;
         let problem = if matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. }) {
             "a client cannot have its own queue or ban setting".to_owned()
-        } else if !tiers
-            .iter()
-            .any(|(_, tier)| limiter.clients().is_limit_enforced(tier, limit))
-        {
+        } else if !is_enforced_by(&tiers, limit) {
             let windows = tiers.iter().flat_map(|(_, tier)| &tier.windows);
             let known = windows.map(|known| match counts_money {
                 true => MicroDollars::format_limit_in_dollars(*known),
@@ -241,11 +242,8 @@ fn read_limits(
         return Err(AdminError::Invalid(format!("invalid limit `{text}`: {problem}")));
     }
     let retained = retained.iter().flat_map(|it| &it.limits.0).copied();
-    let is_enforced = |limit: &WindowLimit| {
-        let mut members = family.members.iter();
-        members.any(|(_, tier)| limiter.clients().is_limit_enforced(tier, *limit))
-    };
-    let retained = retained.filter(|old| is_enforced(old) && !limits.iter().any(|new| new.replaces(*old)));
+    let retained = retained.filter(|old| is_enforced_by(&family.members, *old));
+    let retained = retained.filter(|old| !limits.iter().any(|new| new.replaces(*old)));
     Ok(retained.chain(limits.iter().copied()).collect())
 }
 
@@ -264,15 +262,14 @@ fn describe(record: Option<&Override>, now: UnixMillis) -> String {
 
 pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> OverrideView {
     let key = record.client.key();
+    let until = Some(record.expires_at()).filter(|until| *until != Override::FOREVER && until.0 > 0);
     OverrideView {
         rule: rule.name.clone(),
         key: key.to_string(),
         name: limiter.clients().name(key),
         windows: record.limits.to_strings(),
         since: rfc3339(record.written_at()),
-        until: Some(record.expires_at())
-            .filter(|until| *until != Override::FOREVER && until.0 > 0)
-            .map(rfc3339),
+        until: until.map(rfc3339),
     }
 }
 

@@ -161,21 +161,16 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
     };
     let refunded = counters.refunded(&row.key);
     LimitView {
-        rule: None,
-        by: None,
         key: row.key.key.to_string(),
-        name: None,
-        resets: 0,
-        period: None,
         window_start: rfc3339(row.key.window.start),
         window_end: rfc3339(row.key.window.end),
         limit: row.limit,
         own: local,
         peers,
         total: local.saturating_add(peers).saturating_sub(refunded),
-        remaining: None,
         rights: row.bounded.then(|| row.rights()),
         replicas: counts.into_iter().map(replica).collect(),
+        ..LimitView::default()
     }
 }
 

@@ -53,9 +53,7 @@ impl<'r> RuleFamily<'r> {
     ) -> Option<(usize, &'r Rule)> {
         let tier =
             (self.members.len() > 1).then(|| limiter.clients().tier_at(self.rule_index, key, time))??;
-        self.members
-            .iter()
-            .copied()
-            .find(|(_, rule)| tier_id(rule) == tier)
+        let mut members = self.members.iter().copied();
+        members.find(|(_, rule)| tier_id(rule) == tier)
     }
 }

@@ -1,8 +1,6 @@
 //! Reports the usage of token buckets, concurrency limits, queues and bans in the same form as for windows: an amount used and
 //! a limit.
 
-use std::collections::BTreeMap;
-
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{Hits, KeyHash, LimitKind, Period, Rule, UnixMillis, WindowLimit};
 
@@ -101,12 +99,12 @@ impl Occupancy {
 
     pub(crate) fn view(&self, rule: &Rule, now: UnixMillis) -> LimitView {
         let is_bucket = self.state.is_some_and(|state| state.is_bucket());
+        let used_by_peers = self.used - self.used_locally;
         let period = self.state.map(|state| state.label());
         LimitView {
             rule: Some(rule.name.clone()),
             by: Some(rule.count_by.to_string()),
             key: self.key.to_string(),
-            name: None,
             period: Some(period.unwrap_or_else(|| "queue".to_owned())),
             // Denials by these limits are counted per minute.
             window_start: rfc3339(Period::Minute.window_at(now).start),
@@ -114,16 +112,10 @@ impl Occupancy {
             limit: Some(self.limit),
             own: self.used_locally,
             // A bucket does not record which node took its tokens.
-            peers: if is_bucket {
-                0
-            } else {
-                self.used - self.used_locally
-            },
+            peers: if is_bucket { 0 } else { used_by_peers },
             total: self.used,
             remaining: Some(self.remaining()),
-            rights: None,
-            resets: 0,
-            replicas: BTreeMap::new(),
+            ..LimitView::default()
         }
     }
 }

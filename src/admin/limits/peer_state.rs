@@ -69,12 +69,8 @@ impl Survey {
             self.responders.push(replica.node.to_string());
             self.keys_matching_name
                 .extend(reply.matching_keys.into_iter().map(KeyHash));
-            self.names.extend(
-                reply
-                    .key_names
-                    .into_iter()
-                    .map(|(key, name)| (KeyHash(key), name)),
-            );
+            let names = reply.key_names.into_iter();
+            self.names.extend(names.map(|(key, name)| (KeyHash(key), name)));
             for it in reply.denials {
                 let (start, end) = (UnixMillis(it.window.0), UnixMillis(it.window.1));
                 if let Some(index) = indices.get(&it.rule_id) {

@@ -25,15 +25,11 @@ pub(crate) async fn preview(
     let active = rules.iter().find(|(_, active)| active.name == rule);
     let (rule_index, active) =
         active.ok_or_else(|| AdminError::NotFound(format!("rule `{rule}` not found")))?;
-    let mut changed: Vec<_> = windows
-        .iter()
-        .map(|window| PreviewWindowView {
-            window: window.to_string(),
-            clients: 0,
-            denied: 0,
-            would_be_denied: 0,
-        })
-        .collect();
+    let empty_view = |window: &WindowLimit| PreviewWindowView {
+        window: window.to_string(),
+        ..PreviewWindowView::default()
+    };
+    let mut changed: Vec<_> = windows.iter().map(empty_view).collect();
     let family = family_id(active);
     let counted = scanner.run(node, move |limiter, now| {
         let mut count = |index: usize, used: u64, limit: Option<u64>, changed_limit: u64| {
@@ -41,7 +37,7 @@ pub(crate) async fn preview(
             changed[index].denied += u64::from(limit.is_some_and(|limit| used >= limit));
             changed[index].would_be_denied += u64::from(used >= changed_limit);
         };
-        let (counters, rules) = (limiter.counters(), limiter.rules());
+        let (counters, rules, clients) = (limiter.counters(), limiter.rules(), limiter.clients());
         let owners = RowOwnerIndex::new(limiter, &rules);
         counters.for_each_live(|_, row| {
             let owner = owners.get(&row.key, now).filter(|_| row.key.window.end > now);
@@ -53,29 +49,17 @@ pub(crate) async fn preview(
                 return;
             };
             // A per-client override is not affected by the change.
-            let overridden =
-                limiter
-                    .clients()
-                    .get(OverrideKind::Limits, ClientId::new(family, owner.key), now);
+            let overridden = clients.get(OverrideKind::Limits, ClientId::new(family, owner.key), now);
             let overridden = overridden.and_then(|it| it.limits.0.into_iter().find(is_same));
-            let limit = limiter
-                .clients()
-                .limit_at(rule_index, owner.period, owner.key, now);
-            count(
-                index,
-                net_hits(counters, &row),
-                limit,
-                overridden.unwrap_or(windows[index]).limit.hits(),
-            );
+            let limit = clients.limit_at(rule_index, owner.period, owner.key, now);
+            let changed_limit = overridden.unwrap_or(windows[index]).limit.hits();
+            count(index, net_hits(counters, &row), limit, changed_limit);
         });
         let mut survey = Survey::default();
         survey.add_local_state(limiter, now);
         Occupancy::for_each(limiter, &survey, now, |usage| {
-            for (index, limit) in windows
-                .iter()
-                .enumerate()
-                .filter(|_| usage.rule_index == rule_index)
-            {
+            let limits = windows.iter().enumerate();
+            for (index, limit) in limits.filter(|_| usage.rule_index == rule_index) {
                 if let Some(size) = usage.capacity_under_limit(*limit) {
                     count(index, usage.used, Some(usage.limit), size);
                 }

@@ -80,11 +80,8 @@ pub(crate) async fn rank_most_used_limits(
     });
     let (mut survey, live_keys, entries) = scanned.await;
     let answered = survey.responders.clone();
-    let clients = entries
-        .iter()
-        .filter_map(|entry| entry.rule_and_client_key)
-        .collect();
-    survey.find_client_names(node, clients).await;
+    let clients = entries.iter().filter_map(|entry| entry.rule_and_client_key);
+    survey.find_client_names(node, clients.collect()).await;
     let rows = entries.iter().filter_map(|entry| Some(entry.row?.0)).collect();
     let mut counts = node.row_counts(rows).await.into_iter();
     let (limiter, mut limits) = (node.limiter(), Vec::new());
@@ -170,13 +167,9 @@ fn top_windows(
         if owner.is_some_and(|owner| !owner.is_active_row) {
             return;
         }
-        let carried = if view.slides() {
-            counters.carried(&view.key, now)
-        } else {
-            0
-        };
+        let carried = view.slides().then(|| counters.carried(&view.key, now));
         let limit = owner.and_then(|owner| limit_of(&owner, &view));
-        let used = net_hits(counters, &view) + carried;
+        let used = net_hits(counters, &view) + carried.unwrap_or(0);
         let rank = order.rank(used, limit, || denials_of(owner, &view).cluster_total);
         top.push((Reverse(rank), row));
         if top.len() > max_rows {
@@ -248,11 +241,9 @@ fn top_occupancies(
     let bans = limiter.bans(now).into_iter();
     for ban in bans.filter(|_| order == SortOrder::UsedFraction) {
         let Some(rule) = rules.get(ban.rule) else { continue };
-        let usages =
-            Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();
-        usages
-            .filter(|usage| usage.state.is_some_and(|it| it.is_ban()))
-            .for_each(&mut add);
+        let usages = Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now);
+        let is_ban = |usage: &Occupancy| usage.state.is_some_and(|it| it.is_ban());
+        usages.into_iter().filter(is_ban).for_each(&mut add);
     }
     let entries = top.into_iter().filter_map(|((Reverse(rank), ..), usage)| {
         let rule = rules.get(usage.rule_index)?;

@@ -29,7 +29,7 @@ const CACHED_SCAN_TTL: Duration = Duration::from_secs(300);
 const REPLICATION_GRACE: Duration = Duration::from_secs(2);
 
 /// The rule, windows and client that a report covers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ReportScope {
     rule: String,
     is_previous_window: bool,
@@ -64,11 +64,8 @@ struct UsageQuery {
 impl UsageQuery {
     fn parse(query: &str, now: UnixMillis) -> Result<Self, String> {
         let scope = ReportScope {
-            rule: String::new(),
-            is_previous_window: false,
-            period: None,
-            client_filter: None,
             report_time: now,
+            ..ReportScope::default()
         };
         let mut it = Self {
             scope,

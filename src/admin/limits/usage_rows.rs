@@ -86,9 +86,8 @@ pub(crate) async fn read_usage(
     }
     let described = scanner.run(node, move |limiter, _| {
         let groups = source_rows.chunk_by(|one, next| one.meter_key == next.meter_key);
-        let groups = groups
-            .map(|source_rows| (source_rows, source_rows.iter().map(|it| it.hits).sum()))
-            .filter(|(_, used)| *used > 0);
+        let groups = groups.map(|source_rows| (source_rows, source_rows.iter().map(|it| it.hits).sum()));
+        let groups = groups.filter(|(_, used)| *used > 0);
         RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |family| entries(limiter, &family, groups, at))
     });
@@ -190,9 +189,8 @@ fn entries<'p>(
     let entry = |(source_rows, used): (&[UsageCounterRow], u64)| {
         let (part, index) = (source_rows.first()?, source_rows.last()?.tier_index);
         let (RowKey { key, window, .. }, period) = (part.meter_key, part.period);
-        let terms = clients
-            .meter_tier_and_limit(id, &part.meter_key)
-            .filter(|_| part.is_usage_meter);
+        let terms = clients.meter_tier_and_limit(id, &part.meter_key);
+        let terms = terms.filter(|_| part.is_usage_meter);
         let tier = terms.map(|it| it.tier).or_else(|| ids.get(&index).copied());
         let tier = tier.unwrap_or(part.meter_key.rule);
         let removed = || {

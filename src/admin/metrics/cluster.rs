@@ -12,11 +12,8 @@ pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
         &["direction"],
         "Gossip datagrams sent and received",
         |it, to| {
-            let gossip = &it.gossip;
-            to.emit_per_label(&[
-                ("received", gossip.datagrams_received),
-                ("sent", gossip.datagrams_sent),
-            ]);
+            let (received, sent) = (it.gossip.datagrams_received, it.gossip.datagrams_sent);
+            to.emit_per_label(&[("received", received), ("sent", sent)]);
         },
     ),
     counter(
@@ -114,11 +111,8 @@ pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
         &["outcome"],
         "Replication frames received and rejected",
         |it, to| {
-            let stats = &it.replication;
-            to.emit_per_label(&[
-                ("received", stats.frames_received),
-                ("refused", stats.frames_refused),
-            ]);
+            let (received, refused) = (it.replication.frames_received, it.replication.frames_refused);
+            to.emit_per_label(&[("received", received), ("refused", refused)]);
         },
     ),
     counter(

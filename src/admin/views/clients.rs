@@ -49,7 +49,7 @@ pub struct ClusterRow {
 }
 
 /// The response to `GET /v1/clients`: the limits and usage of one client.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ClientReport {
     /// The client name that was looked up.
     pub client: String,

@@ -85,7 +85,7 @@ pub struct PreviewView {
 }
 
 /// One limit that a rule would have after a change, with its effect on clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviewWindowView {
     /// The limit, such as `5/minute`.
     pub window: String,
@@ -180,7 +180,7 @@ pub struct LimitsView {
 }
 
 /// The usage of one key in one window.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LimitView {
     /// Name of the rule; `null` when only other nodes have it.
     pub rule: Option<String>,
