@@ -29,6 +29,7 @@ ELSEWHERE = {
     r"^docs/(customers|recipes).md console|^docs/recipes.md yaml": "customers.recipes, which runs below",
     r"^docs/keep-your-proxy.md (caddyfile|haproxy|lua|nginx|python|yaml\n# traefik)": "scripts/conformance proxies",
     r"^docs/embedding.md diff": "src/embed/tests/embed/tower_governor_port.rs",
+    r"^docs/embedding.md rust": "src/embed/tests/embed/guide.rs",
     r"^README.md http": "the expected output of the README's commands",
 }
 # The `weir` commands in these blocks are still parsed.
@@ -36,7 +37,7 @@ NOT_RUN = {
     r"\b(kubectl|helm|podman) |scripts/build-image": "needs a Kubernetes cluster or a container engine",
     r"\b(apt-get|systemctl|journalctl) |/etc/bash_completion|scripts/faults": "needs root or systemd",
     r"\benvoy --|--redis |^docs/llm.md python": "needs another product",
-    r"\bcargo |^docs/embedding.md rust": "needs a Rust build",
+    r"\bcargo ": "needs a Rust build",
     r"\bweir (demo|compare)\b": "takes too long; cluster-tests runs both commands",
     r"\bweir roster forget|--window previous": "needs a lost node, or a month of history",
     r"^\S+ text\n": "a formula or a message",

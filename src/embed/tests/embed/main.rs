@@ -5,6 +5,7 @@
 
 mod cluster;
 mod faults;
+mod guide;
 mod layer;
 mod layer_options;
 mod problems;
