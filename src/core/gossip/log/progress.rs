@@ -6,7 +6,7 @@
 //! highest claimed version, with this invariant:
 //!
 //! > For every row that the owner logged at a version up to the confirmed version, this replica holds at least the logged
-//! count, or the row's window has ended.
+//! > count, or the row's window has ended.
 
 use std::collections::BTreeMap;
 
