@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use weir_admin::metrics::Scrape;
+use weir_admin::metrics::ScrapeEncoder;
 use weir_config::Config;
 use weir_core::decide::Limiter;
 use weir_proxy::{ReloadError, ServiceAddresses};
@@ -27,7 +27,7 @@ impl KubernetesStatus {
         match *self {}
     }
 
-    pub(super) fn add_metrics(&self, _: &mut Scrape<'_>) -> fmt::Result {
+    pub(super) fn add_metrics(&self, _: &mut ScrapeEncoder<'_>) -> fmt::Result {
         match *self {}
     }
 }
