@@ -3,7 +3,7 @@
 use weir_config::document::Item;
 
 /// Writes keys that are omitted when they have no value.
-pub(crate) trait PutIfPresent {
+pub(crate) trait SetIfSome {
     /// Puts a list or a section under `key`, unless it is empty.
     fn put_nonempty(&mut self, key: &str, item: Item);
 
@@ -19,7 +19,7 @@ pub(crate) trait PutIfPresent {
     }
 }
 
-impl PutIfPresent for Item {
+impl SetIfSome for Item {
     fn put_nonempty(&mut self, key: &str, item: Item) {
         if !item.is_empty() {
             self.put(key, item);

@@ -8,7 +8,7 @@ use super::groups::{self, consumer_records, plugin_that_may_deny};
 use super::jwt_issuers::issuers;
 use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::{Entity, Model};
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 
 /// The number of hexadecimal digits in the SHA-1 hash that Kong stores for a password.
 const PASSWORD_HASH_CHARS: usize = 40;

@@ -7,7 +7,7 @@ use super::context::Converter;
 use super::routes::not_found_route;
 use crate::consumers::{convert_consumers, groups};
 use crate::plugins::SyncPolicyMapping;
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 use crate::upstreams::ServiceTarget;
 
 impl Converter<'_, '_> {

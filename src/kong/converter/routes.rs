@@ -8,7 +8,7 @@ use super::unsupported::FailClosedCause;
 use crate::model::{AUTH_PLUGINS, lua};
 use crate::plugins::{self, ROUTE_PLUGINS, auth, effective_plugins, error_reply, transformers};
 use crate::routes::{RequestHandling, RouteDraft, path_template, strip_prefix_rewrite};
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {

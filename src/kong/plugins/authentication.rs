@@ -6,7 +6,7 @@ use weir_config::sanitize_for_message;
 use crate::consumers::groups::{self, plugin_that_may_deny};
 use crate::input::Record;
 use crate::model::{Model, Plugin};
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 
 /// Returns the authentication `plugins` that determine access. If some plugins reject anonymous clients, only those are
 /// returned, and a client must satisfy all of them. If every plugin allows anonymous clients, all are returned.

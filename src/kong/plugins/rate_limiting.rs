@@ -7,7 +7,7 @@ use crate::consumers::groups;
 use crate::input::Diagnostics;
 use crate::model::{Model, Plugin};
 use crate::names::UniqueNames;
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];

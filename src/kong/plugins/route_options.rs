@@ -7,7 +7,7 @@ use weir_config::{AgentPattern, Origin, header_change_error, sanitize_for_messag
 
 use super::transformers;
 use crate::model::Plugin;
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 
 /// Kong's default header for the correlation ID.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";

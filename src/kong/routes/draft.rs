@@ -10,7 +10,7 @@ use super::priority::{Host, Matcher, Path, assign_priorities};
 use crate::input::Diagnostics;
 use crate::model::Model;
 use crate::names::UniqueNames;
-use crate::section::PutIfPresent as _;
+use crate::section::SetIfSome as _;
 
 /// The maximum number of matches in all routes. Ordering them takes quadratic time.
 const TOTAL_MATCHES_MAX: usize = 5_000;

@@ -312,7 +312,7 @@ impl Connection {
     }
 
     /// Whether the connection becomes a tunnel after the current response.
-    pub(super) fn has_tunnel(&self) -> bool {
+    pub(super) fn has_pending_tunnel(&self) -> bool {
         self.tunnel.borrow().is_some()
     }
 

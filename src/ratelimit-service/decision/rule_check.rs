@@ -11,7 +11,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
 use super::check::CheckItem;
-use super::rule_selection::{CheckAttributes, Tier, TierSet};
+use super::rule_selection::{CheckAttributes, ExclusiveTiers, Tier};
 use super::state::{ActiveConfig, Evaluator};
 use crate::client_lookup::identity_from_key;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
@@ -154,7 +154,7 @@ impl Evaluator {
         &self,
         config: &ActiveConfig,
         name: &str,
-        tiers: TierSet<'t>,
+        tiers: ExclusiveTiers<'t>,
         attrs: CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<(&'t Tier, K), Box<ServiceDecision>> {

@@ -44,7 +44,7 @@ type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 
 /// A set of mutually exclusive rules and tiers: at most one of them counts a check.
 #[derive(Clone, Copy)]
-pub(crate) struct TierSet<'s> {
+pub(crate) struct ExclusiveTiers<'s> {
     /// The rule or tier that the caller named.
     requested_tier: &'s Tier,
     /// All members of the set, in order of precedence.
@@ -124,17 +124,17 @@ impl RuleMatcher {
     }
 
     /// Looks up `name`. For a rule, returns the rule with its tiers and its `one_of` group. For a tier, returns only that tier.
-    pub(crate) fn tiers(&self, name: &str) -> Option<TierSet<'_>> {
+    pub(crate) fn tiers(&self, name: &str) -> Option<ExclusiveTiers<'_>> {
         let (at, all) = self.tier_indices_by_name.get(name)?;
-        Some(TierSet {
+        Some(ExclusiveTiers {
             requested_tier: self.tiers.get(*at)?,
             candidate_tiers: self.tiers.get(all.clone())?,
         })
     }
 
     /// Returns a single tier without selectors, for a limit that the request supplies.
-    pub(crate) fn catch_all_tier(&self) -> TierSet<'_> {
-        TierSet {
+    pub(crate) fn catch_all_tier(&self) -> ExclusiveTiers<'_> {
+        ExclusiveTiers {
             requested_tier: &self.catch_all_tier,
             candidate_tiers: std::slice::from_ref(&self.catch_all_tier),
         }
@@ -147,7 +147,7 @@ impl RuleMatcher {
     /// The check is rejected, as described for [`for_each_applicable_rule`].
     pub(crate) fn select_tier<'t, K: Copy>(
         &self,
-        tiers: TierSet<'t>,
+        tiers: ExclusiveTiers<'t>,
         attrs: &CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {

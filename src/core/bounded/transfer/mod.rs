@@ -31,7 +31,7 @@ use crate::gossip::codec::{Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{Origin, Origins};
-use crate::gossip::rows::row::RowState;
+use crate::gossip::rows::row::RowReplicationState;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
 use holdings::TokenHoldings;
@@ -174,7 +174,7 @@ impl TokenTransfers {
         if !view.bounded || !self.holdings.joined_mid_window(view.key.window.start) {
             return;
         }
-        let peers = context.rows.get(row).map_or(&[][..], RowState::peers);
+        let peers = context.rows.get(row).map_or(&[][..], RowReplicationState::peers);
         let gone = peers.iter().filter_map(|peer| {
             let origin = context.origins.get(peer.origin())?;
             (!origin.is_live()).then(|| (peer.count(), origin.id_hash()))

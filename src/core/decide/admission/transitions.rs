@@ -82,7 +82,7 @@ impl StageRunner<'_> {
             let has_windows = !table.windows(charge.rule).is_empty();
             let uses_queue =
                 has_windows && queue.is_some() || self.with_remaining_wait(extra.refund_wait_queue).is_some();
-            let queue_head = || extra.queue_head_pool_id(charge.key);
+            let queue_head = || extra.queue_head_pool(charge.key);
             if uses_queue && queue_head().status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
@@ -131,7 +131,7 @@ impl StageRunner<'_> {
         self.plan.queue_head_claim = None;
         let joined = self.longest_rule_queue_limit(charge.rule).and_then(|queue| {
             let extra = self.request.table.non_window_limits(charge.rule)?;
-            let head = extra.queue_head_pool_id(charge.key);
+            let head = extra.queue_head_pool(charge.key);
             let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue

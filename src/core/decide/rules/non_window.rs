@@ -176,7 +176,7 @@ impl NonWindowLimits {
     }
 
     /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
-    pub(crate) fn queue_head_pool_id(&self, key: KeyHash) -> PoolRef {
+    pub(crate) fn queue_head_pool(&self, key: KeyHash) -> PoolRef {
         let rule = self.queue_head_pool_id;
         PoolRef {
             key: PoolKey { rule, key },

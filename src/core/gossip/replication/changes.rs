@@ -6,7 +6,7 @@ use super::Replication;
 use crate::gossip::push::load::UNBATCHED_CLUSTER_SIZE_MAX;
 use crate::gossip::push::unsent::{LONG_WINDOW_THRESHOLD, PushUrgencyInputs};
 use crate::gossip::push::urgency::{PushUrgency, RowChange};
-use crate::gossip::rows::row::RowState;
+use crate::gossip::rows::row::RowReplicationState;
 use crate::table::{RowRef, RowView};
 
 /// The maximum changed rows processed per call, so that frames from peers are not delayed.
@@ -207,7 +207,7 @@ impl Replication {
         }
     }
 
-    fn record_row_removal(&mut self, row: RowRef, old: &RowState) {
+    fn record_row_removal(&mut self, row: RowRef, old: &RowReplicationState) {
         self.transfers.drop_row(row);
         self.unlogged_peer_counts.drop_row(row);
         self.origins.record_row_removal(old);

@@ -1,6 +1,6 @@
 //! Packed storage of row states, whose size follows the rows in use and not the capacity of the table.
 
-use super::row::RowState;
+use super::row::RowReplicationState;
 
 /// The number of states allocated together (256 KiB), so that growth copies nothing and wastes little memory.
 const CHUNK_LEN: usize = 4096;
@@ -8,7 +8,7 @@ const CHUNK_LEN: usize = 4096;
 /// A slab of row states. The index of a state is stable until the state is removed.
 #[derive(Debug, Default)]
 pub(crate) struct RowArena {
-    chunks: Vec<Vec<RowState>>,
+    chunks: Vec<Vec<RowReplicationState>>,
     vacant_indices: Vec<u32>,
     len: usize,
 }
@@ -19,18 +19,18 @@ impl RowArena {
         self.len
     }
 
-    pub(crate) fn get(&self, index: u32) -> Option<&RowState> {
+    pub(crate) fn get(&self, index: u32) -> Option<&RowReplicationState> {
         let at = index as usize;
         self.chunks.get(at / CHUNK_LEN)?.get(at % CHUNK_LEN)
     }
 
-    pub(crate) fn get_mut(&mut self, index: u32) -> Option<&mut RowState> {
+    pub(crate) fn get_mut(&mut self, index: u32) -> Option<&mut RowReplicationState> {
         let at = index as usize;
         self.chunks.get_mut(at / CHUNK_LEN)?.get_mut(at % CHUNK_LEN)
     }
 
     /// Stores `state` and returns its index.
-    pub(crate) fn insert(&mut self, state: RowState) -> u32 {
+    pub(crate) fn insert(&mut self, state: RowReplicationState) -> u32 {
         self.len += 1;
         if let Some(index) = self.vacant_indices.pop() {
             if let Some(vacancy) = self.get_mut(index) {
@@ -48,7 +48,7 @@ impl RowArena {
     }
 
     /// Removes and returns the state at `index`. The index may then be reused.
-    pub(crate) fn remove(&mut self, index: u32) -> Option<RowState> {
+    pub(crate) fn remove(&mut self, index: u32) -> Option<RowReplicationState> {
         let state = std::mem::take(self.get_mut(index)?);
         self.vacant_indices.push(index);
         self.len -= 1;

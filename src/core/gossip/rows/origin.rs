@@ -10,7 +10,7 @@ use std::time::Duration;
 use siphasher::sip::SipHasher24;
 use weir_rules::{Now, UnixMillis};
 
-use super::row::{MergeResult, RowState};
+use super::row::{MergeResult, RowReplicationState};
 use crate::bounded::replica_hash;
 use crate::gossip::codec::Version;
 use crate::gossip::config::ReplicationConfig;
@@ -473,7 +473,7 @@ impl Origins {
     }
 
     /// Decrements the row count of each replica that had a count in the `removed` row.
-    pub(crate) fn record_row_removal(&mut self, removed: &RowState) {
+    pub(crate) fn record_row_removal(&mut self, removed: &RowReplicationState) {
         for peer in removed.peers() {
             if let Some(origin) = self.get_mut(peer.origin()) {
                 origin.row_count = origin.row_count.saturating_sub(1);

@@ -62,7 +62,7 @@ impl PeerRow {
 
 /// The replication state of one row.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RowState {
+pub(crate) struct RowReplicationState {
     slot_epoch: u32,
     /// Whether the row is queued for the next tick.
     is_dirty: bool,
@@ -78,7 +78,7 @@ pub(crate) struct RowState {
     peers: SmallVec<[PeerRow; 2]>,
 }
 
-impl RowState {
+impl RowReplicationState {
     /// Creates the empty state of `row`.
     pub(crate) fn new(row: RowRef, window_end: UnixMillis) -> Self {
         Self {
@@ -216,7 +216,7 @@ mod tests {
         /// Merging duplicate, late or relayed counts gives the same result as a standard G-Counter (docs/internals/adr/0020).
         #[test]
         fn what_peers_say_merges_as_a_grow_only_counter_does(told in vec((1..6_u16, 1..1_u64 << 40), 1..60)) {
-            let mut row = RowState::default();
+            let mut row = RowReplicationState::default();
             let mut textbook: GCounter<u16> = GCounter::new();
             for (peer, count) in told {
                 let before = textbook.clone();

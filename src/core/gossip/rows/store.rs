@@ -6,7 +6,7 @@ use std::ops::Range;
 use weir_rules::UnixMillis;
 
 use super::arena::RowArena;
-use super::row::RowState;
+use super::row::RowReplicationState;
 use crate::gossip::log::version_log::LogEntry;
 use crate::table::RowRef;
 
@@ -47,25 +47,25 @@ impl RowStore {
     }
 
     /// Returns the state of `row`, unless another row has taken its slot.
-    pub(crate) fn get(&self, row: RowRef) -> Option<&RowState> {
+    pub(crate) fn get(&self, row: RowRef) -> Option<&RowReplicationState> {
         let state = self.states.get(self.state_index(row.slot)?);
         state.filter(|state| state.belongs_to(row))
     }
 
     /// Like [`RowStore::get`], but returns a mutable reference.
-    pub(crate) fn get_mut(&mut self, row: RowRef) -> Option<&mut RowState> {
+    pub(crate) fn get_mut(&mut self, row: RowRef) -> Option<&mut RowReplicationState> {
         let state = self.states.get_mut(self.state_index(row.slot)?);
         state.filter(|state| state.belongs_to(row))
     }
 
     /// Returns the row that this store has in `slot`, and its state.
-    pub(crate) fn by_slot(&self, slot: u32) -> Option<(RowRef, &RowState)> {
+    pub(crate) fn by_slot(&self, slot: u32) -> Option<(RowRef, &RowReplicationState)> {
         let state = self.states.get(self.state_index(slot)?)?;
         Some((state.row_ref(slot), state))
     }
 
     /// Returns the row that a log entry refers to, unless another row has taken its slot.
-    pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
+    pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowReplicationState)> {
         self.by_slot(entry.table_slot())
             .filter(|(row, _)| entry.refers_to(*row))
     }
@@ -75,11 +75,11 @@ impl RowStore {
     }
 
     /// Creates the state of `row` if it has none. Returns the state of the row that it replaces in its slot, if any.
-    pub(crate) fn insert(&mut self, row: RowRef, window_end: UnixMillis) -> Option<RowState> {
+    pub(crate) fn insert(&mut self, row: RowRef, window_end: UnixMillis) -> Option<RowReplicationState> {
         if self.get(row).is_some() {
             return None;
         }
-        let fresh = RowState::new(row, window_end);
+        let fresh = RowReplicationState::new(row, window_end);
         self.windows.entry(window_end).or_default().slots.push(row.slot);
         if let Some(state) = self.state_index(row.slot).and_then(|at| self.states.get_mut(at)) {
             let old = std::mem::replace(state, fresh);
@@ -128,7 +128,7 @@ impl RowStore {
     }
 
     /// Removes `row` and returns its state.
-    pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowState> {
+    pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowReplicationState> {
         self.get(row)?;
         let old = self.states.remove(self.state_index(row.slot)?)?;
         if let Some(stored) = self.arena_indices.get_mut(row.slot as usize) {

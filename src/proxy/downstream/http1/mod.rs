@@ -121,7 +121,7 @@ impl Http1Connection {
         // An upstream may keep reading a request that it has answered.
         let is_unfinished = self.shared_io.borrow().has_body_left();
         let _in_flight = is_unfinished.then(|| RequestGuard::new(&self.connection));
-        if !keep_alive && !is_unfinished && !self.connection.has_tunnel() {
+        if !keep_alive && !is_unfinished && !self.connection.has_pending_tunnel() {
             self.shared_io.borrow().cork_until_shutdown();
         }
         self.flush().await?;

@@ -31,7 +31,7 @@ pub(crate) struct ReplayBuffer<B> {
     bytes_max: usize,
     /// Whether buffering has stopped, because the body exceeds the limit or no retry can follow. The current attempt is then
     /// the last.
-    is_too_large: Cell<bool>,
+    has_stopped_buffering: Cell<bool>,
     is_ended: Cell<bool>,
     current_attempt: Cell<u32>,
 }
@@ -45,7 +45,7 @@ impl<B> ReplayBody<B> {
             trailers: RefCell::default(),
             buffered_bytes: Cell::new(0),
             bytes_max,
-            is_too_large: Cell::new(false),
+            has_stopped_buffering: Cell::new(false),
             is_ended: Cell::new(false),
             current_attempt: Cell::new(0),
         };
@@ -76,7 +76,7 @@ impl<B> ReplayBody<B> {
 impl<B> ReplayBuffer<B> {
     /// Starts a new attempt from the beginning of the body. Returns `None` if the body was too large to buffer.
     pub(crate) fn replay(self: &Rc<Self>) -> Option<ReplayBody<B>> {
-        if self.is_too_large.get() {
+        if self.has_stopped_buffering.get() {
             return None;
         }
         self.current_attempt.set(self.current_attempt.get() + 1);
@@ -92,7 +92,7 @@ impl<B> ReplayBuffer<B> {
             *self.trailers.borrow_mut() = Some(trailers.clone());
             self.is_ended.set(true);
         }
-        let Some(data) = frame.data_ref().filter(|_| !self.is_too_large.get()) else {
+        let Some(data) = frame.data_ref().filter(|_| !self.has_stopped_buffering.get()) else {
             return;
         };
         let bytes = self.buffered_bytes.get().saturating_add(data.len());
@@ -100,7 +100,7 @@ impl<B> ReplayBuffer<B> {
         // stops, because a stream may last for hours.
         let is_wanted = Rc::strong_count(self) > 1;
         if bytes > self.bytes_max || !is_wanted || !push_frame(&mut self.data.borrow_mut(), data) {
-            self.is_too_large.set(true);
+            self.has_stopped_buffering.set(true);
             self.data.take();
         } else {
             self.buffered_bytes.set(bytes);

@@ -22,7 +22,7 @@ pub(crate) fn validate_target(method: &[u8], target: &[u8]) -> Result<(), Violat
 /// Validates a target in origin form, or `*` for OPTIONS. These are the forms of HTTP/2's `:path` (RFC 9113 §8.3.1).
 pub(crate) fn check_relative(method: &[u8], target: &[u8]) -> Result<(), Violation> {
     match target {
-        [b'/', ..] => check_path(target),
+        [b'/', ..] => check_path_and_query(target),
         b"*" if method == b"OPTIONS" => Ok(()),
         _ => Err(Violation::Target),
     }
@@ -109,11 +109,11 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
     if !authority_is_valid(authority) {
         return Err(Violation::Authority);
     }
-    check_path(path)
+    check_path_and_query(path)
 }
 
 /// Validates a path and query. Allows the characters of RFC 3986 §3.3 and §3.4, and those that browsers send unencoded.
-fn check_path(target: &[u8]) -> Result<(), Violation> {
+fn check_path_and_query(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
     if all_in_char_class(path, ALLOWED_IN_PATH)
