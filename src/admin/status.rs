@@ -1,4 +1,4 @@
-//! Builds the response to `GET /v1/status`. Pure.
+//! Builds the response to `GET /v1/status`. Does no I/O.
 //!
 //! `weir-node` detects the problems. This module groups them by node, and adds the findings that only the admin API shows, such
 //! as readiness and runtime overrides.

@@ -1,4 +1,4 @@
-//! Translates Kong's declarative configuration into Weir's. Pure.
+//! Translates Kong's declarative configuration into Weir's. Does no I/O.
 //!
 //! It reads the output of `deck gateway dump` or `kong config db_export`, or a handwritten file (`_format_version` 1.1 to 3.0).
 //! The result is an equivalent configuration, as text and as a layer, and a list of findings about the differences.

@@ -1,4 +1,4 @@
-//! Describes the other nodes from this node's point of view. The admin API serializes these types. Pure.
+//! Describes the other nodes from this node's point of view. The admin API serializes these types. Does no I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;

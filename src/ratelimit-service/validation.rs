@@ -1,4 +1,4 @@
-//! The bounds of a call, and the errors for calls that cannot be decided. Pure.
+//! The bounds of a call, and the errors for calls that cannot be decided. Does no I/O.
 
 use thiserror::Error;
 use weir_core::Hits;

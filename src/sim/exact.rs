@@ -1,4 +1,4 @@
-//! An exact central limiter: the reference for token buckets and concurrency limits. Pure.
+//! An exact central limiter: the reference for token buckets and concurrency limits. Does no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;

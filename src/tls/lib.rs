@@ -1,4 +1,4 @@
-//! Certificate loading and verification for all of Weir's TLS clients and servers. Pure.
+//! Certificate loading and verification for all of Weir's TLS clients and servers. Does no I/O.
 //!
 //! rustls follows the rules of the web PKI, which exclude certificates that OpenSSL's commands create by default. This crate
 //! accepts those under the conditions in docs/internals/adr/0052, and applies OpenSSL's constraints to all chains.

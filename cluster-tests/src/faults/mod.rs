@@ -2,10 +2,10 @@
 //!
 //! A [`FaultRun`] starts nodes on separate hosts, each with its own clock and disk, with a [`GossipProxy`](crate::GossipProxy) between them.
 //!
-//! - [`plan`]: the schedule of faults. Pure.
+//! - [`plan`]: the schedule of faults. Does no I/O.
 //! - [`rules`]: the rate limit rules under test.
 //! - [`history`]: what the clients and the upstream observed.
-//! - [`oracle`]: checks a history against the guarantees. Pure.
+//! - [`oracle`]: checks a history against the guarantees. Does no I/O.
 //! - [`load`]: clients that continue through all faults.
 //! - [`injection`]: injects, confirms and removes each fault.
 //! - [`recovery`]: measures the time to recover.

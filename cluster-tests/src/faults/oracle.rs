@@ -1,4 +1,4 @@
-//! Checks the admitted requests against the guarantee of each sync mode under each fault. Pure.
+//! Checks the admitted requests against the guarantee of each sync mode under each fault. Does no I/O.
 
 use std::collections::BTreeSet;
 

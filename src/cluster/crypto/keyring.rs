@@ -1,6 +1,6 @@
 //! The gossip keyring: the keys that encrypt and decrypt datagrams.
 //!
-//! Pure: parses text into validated keys. No key material appears in an error or in `Debug` output.
+//! Does no I/O: parses text into validated keys. No key material appears in an error or in `Debug` output.
 
 use std::fmt;
 

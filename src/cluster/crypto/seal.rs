@@ -1,6 +1,6 @@
 //! The envelope that encrypts and authenticates every gossip datagram.
 //!
-//! Pure: random numbers are an argument. Nothing beyond a datagram's fixed header is parsed before it is authenticated, and no
+//! Does no I/O: random numbers are an argument. Nothing beyond a datagram's fixed header is parsed before it is authenticated, and no
 //! received input causes a panic or an allocation.
 //!
 //! Encrypted:

@@ -1,4 +1,4 @@
-//! Decides which names to resolve and which addresses to contact, and when. Pure: time, randomness and answers are arguments.
+//! Decides which names to resolve and which addresses to contact, and when. Does no I/O: time, randomness and answers are arguments.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};

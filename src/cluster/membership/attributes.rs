@@ -1,6 +1,6 @@
 //! The chitchat key-values that a node publishes about itself.
 //!
-//! Pure. Keys are ASCII and few. Values from peers are bounded in size before they are stored.
+//! Does no I/O. Keys are ASCII and few. Values from peers are bounded in size before they are stored.
 
 use std::net::SocketAddr;
 

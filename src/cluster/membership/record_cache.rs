@@ -1,6 +1,6 @@
 //! Caches the parsed rosters, handoff records and runtime limits that peers publish.
 //!
-//! Pure. Each version of a value is parsed once, because views are rebuilt far more often than records change.
+//! Does no I/O. Each version of a value is parsed once, because views are rebuilt far more often than records change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

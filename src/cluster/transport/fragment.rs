@@ -1,6 +1,6 @@
 //! The plaintext format of a datagram, and the fragmentation of membership messages.
 //!
-//! Pure. The first byte of a plaintext is its channel: a replication frame (which always fits), a whole membership message, or
+//! Does no I/O. The first byte of a plaintext is its channel: a replication frame (which always fits), a whole membership message, or
 //! a fragment of one. chitchat's messages can reach 65,507 bytes, and some overlay networks drop IP fragments, so this module
 //! splits and reassembles them.
 //!

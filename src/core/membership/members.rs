@@ -1,6 +1,6 @@
 //! The live nodes, derived from membership reports.
 //!
-//! Pure: turns member reports and the time into one consistent view. This is the only module that decides which replicas are
+//! Does no I/O: turns member reports and the time into one consistent view. This is the only module that decides which replicas are
 //! live and how many share the limits.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! The cluster-wide sync mode as a last-writer-wins register.
 //!
-//! Pure. Every node publishes the newest mode that it knows, so the mode outlives the node that set it. Each node also
+//! Does no I/O. Every node publishes the newest mode that it knows, so the mode outlives the node that set it. Each node also
 //! publishes the time from which it has itself applied that mode.
 
 use std::cmp::Reverse;

@@ -1,4 +1,4 @@
-//! The faults of `--fault`: their syntax, validation and timing. Pure.
+//! The faults of `--fault`: their syntax, validation and timing. Does no I/O.
 
 use std::collections::BTreeSet;
 use std::fmt;

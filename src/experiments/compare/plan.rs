@@ -1,4 +1,4 @@
-//! The modes to compare, and the schedule of requests: their time, node and client. Pure: the same seed gives the same schedule.
+//! The modes to compare, and the schedule of requests: their time, node and client. Does no I/O: the same seed gives the same schedule.
 
 use std::fmt;
 use std::str::FromStr;

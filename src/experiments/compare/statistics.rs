@@ -1,4 +1,4 @@
-//! Computes the admission ratios and percentiles of a run. Pure.
+//! Computes the admission ratios and percentiles of a run. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Translates between the names of clients and their keys, and evaluates selectors for a name. Pure.
+//! Translates between the names of clients and their keys, and evaluates selectors for a name. Does no I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The identity of this Kubernetes pod, and the Services that may select it, without access to the API server. Pure.
+//! The identity of this Kubernetes pod, and the Services that may select it, without access to the API server. Does no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The static host table, hosts(5). Pure.
+//! The static host table, hosts(5). Does no I/O.
 //!
 //! The DNS library's table is not used: it drops names with underscores, which containers have.
 

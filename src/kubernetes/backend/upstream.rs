@@ -1,4 +1,4 @@
-//! An upstream: a Service port with its connection settings, and its name in the configuration.
+//! Describes the upstream for a Service port: its connection settings and its generated name.
 
 use weir_config::document::Item;
 

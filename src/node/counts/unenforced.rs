@@ -1,4 +1,4 @@
-//! Tracks the rules whose concurrency limits an entry point cannot enforce. Pure.
+//! Tracks the rules whose concurrency limits an entry point cannot enforce. Does no I/O.
 //!
 //! The rate limit service and `check` of embedded nodes do not see the end of a request, so they cannot hold a concurrency slot
 //! for it. Such requests do not fail. If they did, adding a concurrency limit with `weir limits set` would cause an outage for

@@ -1,5 +1,5 @@
 //! Builds retry headers for client libraries that ignore the `Retry-After` of a denial, or that obey it however long it is.
-//! Pure.
+//! Does no I/O.
 
 use http::{HeaderName, HeaderValue};
 

@@ -1,5 +1,5 @@
 //! The timeouts and minimum data rates of a client connection. The worker checks them at each tick, so requests read no clock
-//! and set no timer for them. Pure: time is given in ticks.
+//! and set no timer for them. Does no I/O: time is given in ticks.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Parses the PROXY protocol header, versions 1 and 2, in which a load balancer reports the client's address. Pure.
+//! Parses the PROXY protocol header, versions 1 and 2, in which a load balancer reports the client's address. Does no I/O.
 //!
 //! Follows HAProxy's specification (`doc/proxy-protocol.txt`, 2020/03/05). It is stricter where that leaves a choice: a
 //! header that describes datagrams is rejected. Extensions (TLVs) are skipped.

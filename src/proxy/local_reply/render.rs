@@ -46,7 +46,7 @@ impl ReplyFormat {
     }
 }
 
-/// An error for the SDKs of OpenAI and Anthropic.
+/// An error response body in the format that the SDKs of OpenAI and Anthropic parse.
 pub(crate) struct LlmError {
     pub(crate) message: String,
     /// OpenAI's `error.code`.

@@ -1,4 +1,4 @@
-//! The destinations of a route: a single one, or several with weights. Pure.
+//! The destinations of a route: a single one, or several with weights. Does no I/O.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;

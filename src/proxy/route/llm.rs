@@ -1,4 +1,4 @@
-//! The `llm` settings of a route: the allowed models, and their upstreams. Pure.
+//! The `llm` settings of a route: the allowed models, and their upstreams. Does no I/O.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! Matches a request to a route, and determines the route's action. Pure.
+//! Matches a request to a route, and determines the route's action. Does no I/O.
 //!
 //! The tables are built once from the configuration. A lookup costs one step for the host and one for each path segment,
 //! however many routes there are; only regular expressions are tried in sequence.

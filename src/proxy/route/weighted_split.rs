@@ -1,4 +1,4 @@
-//! One worker's weighted round robin among the destinations of a route. Pure.
+//! One worker's weighted round robin among the destinations of a route. Does no I/O.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -1,4 +1,4 @@
-//! The result of a decision, with the status of each descriptor, before an API encodes it. Pure.
+//! The result of a decision, with the status of each descriptor, before an API encodes it. Does no I/O.
 
 use http::HeaderMap;
 use weir_core::decide::{Rules, WindowState};

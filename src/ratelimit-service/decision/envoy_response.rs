@@ -1,4 +1,4 @@
-//! Builds the response to `ShouldRateLimit`. Pure.
+//! Builds the response to `ShouldRateLimit`. Does no I/O.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,4 @@
-//! Bounds the number of named limits that `/v1/check` requests can define. Pure.
+//! Bounds the number of named limits that `/v1/check` requests can define. Does no I/O.
 //!
 //! A limit name is meant to be a constant in an application's code. Without a bound, an application that builds names from its
 //! input could create a new limit with every request.

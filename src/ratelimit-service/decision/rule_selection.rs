@@ -1,4 +1,4 @@
-//! Applies denylists, exemptions, tiers and `one_of` to a check, as far as the client's attributes are known. Pure.
+//! Applies denylists, exemptions, tiers and `one_of` to a check, as far as the client's attributes are known. Does no I/O.
 //!
 //! A selector may test an attribute that the check does not supply. In the rule's `for` list, such a selector counts as a
 //! match, because the caller chose the rule explicitly. In every other list, it counts as a mismatch.

@@ -1,4 +1,4 @@
-//! The descriptor tree, bound to the active rules. Pure.
+//! The descriptor tree, bound to the active rules. Does no I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

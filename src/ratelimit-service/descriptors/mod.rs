@@ -1,4 +1,4 @@
-//! Finds the configured limit for the descriptor of a request. Pure.
+//! Finds the configured limit for the descriptor of a request. Does no I/O.
 //!
 //! - `tree`: the configured descriptors, and the matching order.
 //! - `wildcard`: patterns with `*`.

@@ -1,4 +1,4 @@
-//! The configured descriptors, and how a request's descriptor is matched against them. Pure.
+//! The configured descriptors, and how a request's descriptor is matched against them. Does no I/O.
 //!
 //! Matching follows envoyproxy/ratelimit (`GetLimit` in src/config/config_impl.go): for each entry an exact value wins,
 //! then patterns in configuration order, then the key alone. There is no backtracking, and a limit applies only to

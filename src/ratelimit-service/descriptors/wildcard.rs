@@ -1,4 +1,4 @@
-//! Wildcard patterns, in which `*` matches any text. Pure.
+//! Wildcard patterns, in which `*` matches any text. Does no I/O.
 
 /// A pattern with at least one `*`.
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-//! The protobuf JSON form of `ShouldRateLimit`, for `/json` (<https://protobuf.dev/programming-guides/json/>). Pure.
+//! The protobuf JSON form of `ShouldRateLimit`, for `/json` (<https://protobuf.dev/programming-guides/json/>). Does no I/O.
 
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The messages of Envoy's rate limit service protocol, and their encodings. Pure.
+//! The messages of Envoy's rate limit service protocol, and their encodings. Does no I/O.
 //!
 //! - `call`: a decoded request and response.
 //! - [`messages`]: the protobuf types of the public API.

@@ -1,4 +1,4 @@
-//! The protobuf encoding of `ShouldRateLimit` calls, and the gRPC codec. Pure.
+//! The protobuf encoding of `ShouldRateLimit` calls, and the gRPC codec. Does no I/O.
 //!
 //! [`super::messages`] is a released API whose structs cannot gain fields, so the request is declared again here.
 

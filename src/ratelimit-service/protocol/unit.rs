@@ -1,4 +1,4 @@
-//! Envoy's units of time (`envoy.type.v3.RateLimitUnit`). Pure.
+//! Envoy's units of time (`envoy.type.v3.RateLimitUnit`). Does no I/O.
 
 use std::time::Duration;
 

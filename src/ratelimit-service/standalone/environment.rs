@@ -1,4 +1,4 @@
-//! The environment variables of envoyproxy/ratelimit (src/settings/settings.go), with its defaults. Pure.
+//! The environment variables of envoyproxy/ratelimit (src/settings/settings.go), with its defaults. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,4 +1,4 @@
-//! Exposes the statistics to Prometheus, under the names that a statsd_exporter mapping gives them. Pure.
+//! Exposes the statistics to Prometheus, under the names that a statsd_exporter mapping gives them. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};

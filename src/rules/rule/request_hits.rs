@@ -1,4 +1,4 @@
-//! The cost of a request, which is known on arrival or only with the response. Pure.
+//! The cost of a request, which is known on arrival or only with the response. Does no I/O.
 
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -1,4 +1,4 @@
-//! Converts the token usage of an LLM response into hits. Pure.
+//! Converts the token usage of an LLM response into hits. Does no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The reasons for which burst protection can be degraded on a node, and their remedies. Pure.
+//! The reasons for which burst protection can be degraded on a node, and their remedies. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The description of a problem for an operator. Pure.
+//! The description of a problem for an operator. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The problems that only `weir ratelimit` can have, and their remedies. Pure.
+//! The problems that only `weir ratelimit` can have, and their remedies. Does no I/O.
 
 use serde::{Deserialize, Serialize};
 

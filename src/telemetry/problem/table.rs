@@ -1,4 +1,4 @@
-//! Every problem, with its code, urgency, description and remedy. Pure.
+//! Every problem, with its code, urgency, description and remedy. Does no I/O.
 //!
 //! Variant and field names are the wire format, so they never change. Nodes ignore variants that they do not know.
 

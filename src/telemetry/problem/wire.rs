@@ -1,4 +1,4 @@
-//! The JSON list in which a node publishes its problems with its membership attributes. Pure.
+//! The JSON list in which a node publishes its problems with its membership attributes. Does no I/O.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

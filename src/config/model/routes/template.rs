@@ -134,7 +134,7 @@ impl Template {
         }))
     }
 
-    /// Returns a template that evaluates to the literal `text` for every request.
+    /// Returns template source that evaluates to the literal `text` for every request.
     #[doc(hidden)]
     #[must_use]
     pub fn escape(text: &str) -> String {

@@ -244,7 +244,7 @@ impl Roster {
         Ok(membership)
     }
 
-    /// Stops taking shares, and announces the departure in the record.
+    /// Stops taking shares, and marks this replica as leaving in the roster record that it publishes.
     pub fn leave(&mut self, now: UnixMillis) {
         self.update_local_record(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }

@@ -9,8 +9,8 @@ use crate::lease::bucket::balance::PoolShape;
 use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, TokenHolds};
 use crate::replica::ReplicaId;
 
-/// The maximum size of the lease header in bytes, in addition to [`super::frame_bytes`] and the messages. The header has two
-/// timestamps, followed by either the padding length or the sender's health and arbiter layout.
+/// The maximum size of the lease header in bytes, excluding [`super::frame_bytes`] and the messages. The header has two
+/// timestamps, followed by either the padding length or the sender's health and its method of assigning keys to arbiters.
 pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.

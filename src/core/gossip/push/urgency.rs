@@ -1,4 +1,4 @@
-//! Decides when the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Pure.
+//! Decides when the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Does no I/O.
 //!
 //! Request threads use the result to decide whether to wake the gossip thread. The gossip thread uses the result to queue the
 //! row.

@@ -205,7 +205,7 @@ impl DigestWriter {
     }
 }
 
-/// Returns the list page of `entries`, which must be sorted and not empty.
+/// Builds a digest that covers only the logs in `entries`, which must be sorted and not empty.
 pub(crate) fn build_list_page(entries: Vec<DigestEntry>) -> Digest {
     let first = entries.first().map(|entry| entry.log.clone());
     Digest {

@@ -1,4 +1,4 @@
-//! The arbiter's side of a token bucket's level: loads and saves its replicated register, and decides when to push it. Pure.
+//! The arbiter's side of a token bucket's level: loads and saves its replicated register, and decides when to push it. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The level of a token bucket on one node: its refill, and its copy in the replicated register. Pure.
+//! The level of a token bucket on one node: its refill, and its copy in the replicated register. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The choice of the arbiter of each key. Pure.
+//! The choice of the arbiter of each key. Does no I/O.
 //!
 //! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates the group's keys. When an arbiter is
 //! suspected, declared dead or replaced, only that arbiter's keys move, and always to the same node. Nodes learn of these

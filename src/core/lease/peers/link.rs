@@ -1,5 +1,5 @@
 //! The state of the link to one peer: the peer's announced health, and the round-trip time, reachability and datagram size that
-//! probes measure. Pure.
+//! probes measure. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The nodes that take part in leases: their links, the current arbiters, and the messages queued for each, this node included. Pure.
+//! The nodes that take part in leases: their links, the current arbiters, and the messages queued for each, this node included. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

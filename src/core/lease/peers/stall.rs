@@ -1,4 +1,4 @@
-//! Detects stalls, a socket backlog and CPU throttling of this node's gossip thread. Pure.
+//! Detects stalls, a socket backlog and CPU throttling of this node's gossip thread. Does no I/O.
 //!
 //! Peers write off the leases of a node that does not answer for 200 ms, so the node must notice a stall sooner. It then reads
 //! its socket. If the socket holds unanswered probes, the node gives up its leases and ledgers before it decides another

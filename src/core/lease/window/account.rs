@@ -1,4 +1,4 @@
-//! The holder's side of the lease of one row: its term, and its outstanding request. Pure.
+//! The holder's side of the lease of one row: its term, and its outstanding request. Does no I/O.
 //!
 //! The lease only rises within a term, and the node starts a new term whenever it lowers the lease or changes arbiters.
 //! So the newest report and the arbiter's own grants for its term are an upper bound of the lease, whatever was lost,

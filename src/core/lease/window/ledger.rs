@@ -1,4 +1,4 @@
-//! The arbiter's side of one row: the leases of all nodes, and the rule that raises and recalls them. Pure.
+//! The arbiter's side of one row: the leases of all nodes, and the rule that raises and recalls them. Does no I/O.
 //!
 //! Invariant: a lease is raised only while the upper bounds of all leases add up to at most the room. The bound of a node
 //! that has not reported follows from its replicated count ([`lease::upper_bound`]), so a ledger can start empty at any

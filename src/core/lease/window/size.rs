@@ -2,7 +2,7 @@
 //!
 //! A lease is a ceiling on the node's own count of one row. Every node starts with an implicit lease, and the arbiter of
 //! the key raises or lowers it (`lease/window/ledger.rs`). This module holds the sizes that requests, lease holders and
-//! arbiters must agree on. `room` is the limit, less the weight of the previous window if windows slide. Pure.
+//! arbiters must agree on. `room` is the limit, less the weight of the previous window if windows slide. Does no I/O.
 
 use std::time::Duration;
 

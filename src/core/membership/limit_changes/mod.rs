@@ -1,6 +1,6 @@
 //! Runtime changes of limits for the whole cluster: one last-writer-wins register per rule.
 //!
-//! Pure. Every node publishes all changes that it knows, so a change outlives the node that it was made on. `encoding` defines
+//! Does no I/O. Every node publishes all changes that it knows, so a change outlives the node that it was made on. `encoding` defines
 //! the published text.
 
 mod encoding;

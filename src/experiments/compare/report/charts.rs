@@ -1,4 +1,4 @@
-//! Draws the charts of the HTML report as SVG. Pure.
+//! Draws the charts of the HTML report as SVG. Does no I/O.
 //!
 //! The RGB values are placeholders. [`chart_colour_css`] maps them to CSS variables, which the page sets for light mode, dark mode and
 //! print.

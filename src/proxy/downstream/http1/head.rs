@@ -1,4 +1,4 @@
-//! Writes the head of a response to a client. Pure.
+//! Writes the head of a response to a client. Does no I/O.
 
 use http::{Method, Request, Response, StatusCode, Version, header};
 use hyper::body::Body;

@@ -1,4 +1,4 @@
-//! Detects floods and invalid lengths among the frames of a client's HTTP/2 connection. Pure; `frame_guard` applies it.
+//! Detects floods and invalid lengths among the frames of a client's HTTP/2 connection. Does no I/O; `frame_guard` applies it.
 //!
 //! h2 bounds what it keeps: streams, header lists, CONTINUATION frames and empty DATA frames. This guard limits frames that
 //! cost the sender almost nothing (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, RST_STREAM and unknown types) in proportion to

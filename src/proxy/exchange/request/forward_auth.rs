@@ -1,4 +1,4 @@
-//! Forward auth: a trusted proxy asks whether one of its requests may pass. Pure.
+//! Forward auth: a trusted proxy asks whether one of its requests may pass. Does no I/O.
 //!
 //! The subrequest becomes the original request, and takes the ordinary steps until it is admitted. The proxy lets a request pass
 //! on any 2xx response, so no step may send one for a request that it has not checked.

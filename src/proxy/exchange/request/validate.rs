@@ -1,4 +1,4 @@
-//! Semantic checks of a request that apply to every HTTP version. Pure.
+//! Semantic checks of a request that apply to every HTTP version. Does no I/O.
 
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::PathAndQuery;

@@ -1,4 +1,4 @@
-//! Checks a minimum data rate. Pure: time is given in ticks.
+//! Checks a minimum data rate. Does no I/O: time is given in ticks.
 
 use std::cell::Cell;
 

@@ -1,4 +1,4 @@
-//! Generates correlation IDs in the formats of Kong's `correlation-id` plugin. Pure.
+//! Generates correlation IDs in the formats of Kong's `correlation-id` plugin. Does no I/O.
 
 use std::cell::{Cell, OnceCell};
 

@@ -1,4 +1,4 @@
-//! The `Date` header of responses (RFC 9110 §6.6.1). Pure: the time is an argument.
+//! The `Date` header of responses (RFC 9110 §6.6.1). Does no I/O: the time is an argument.
 
 use std::cell::RefCell;
 

@@ -1,4 +1,4 @@
-//! Interprets the `Expect` header (RFC 9110 §10.1.1). Pure.
+//! Interprets the `Expect` header (RFC 9110 §10.1.1). Does no I/O.
 
 use http::{HeaderMap, header};
 

@@ -1,4 +1,4 @@
-//! The headers that report a client's address, scheme, host and certificate to upstreams. Pure.
+//! The headers that report a client's address, scheme, host and certificate to upstreams. Does no I/O.
 //!
 //! Any client can send them. Upstreams receive only the values that Weir observed or a trusted proxy reported.
 

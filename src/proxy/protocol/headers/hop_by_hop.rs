@@ -1,4 +1,4 @@
-//! Interprets and removes hop-by-hop headers, and prepares the headers of a request for the next hop. Pure.
+//! Interprets and removes hop-by-hop headers, and prepares the headers of a request for the next hop. Does no I/O.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The headers that a proxy adds, removes and interprets. Pure.
+//! The headers that a proxy adds, removes and interprets. Does no I/O.
 //!
 //! - `hop_by_hop`: connection-level headers, and the preparation of a request for the next hop.
 //! - `sanitize`: removes spoofed headers and forbidden trailers.

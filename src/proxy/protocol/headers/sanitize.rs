@@ -1,4 +1,4 @@
-//! Removes the headers and trailers with which a client could spoof those that Weir sets. Pure.
+//! Removes the headers and trailers with which a client could spoof those that Weir sets. Does no I/O.
 
 use http::HeaderMap;
 

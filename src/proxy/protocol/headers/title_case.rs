@@ -1,4 +1,4 @@
-//! Writes header names in title case, as nginx and Kong do over HTTP/1. Pure.
+//! Writes header names in title case, as nginx and Kong do over HTTP/1. Does no I/O.
 //!
 //! Names are case-insensitive (RFC 9110 §5.1), but some clients and scripts expect one spelling.
 

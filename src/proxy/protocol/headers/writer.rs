@@ -1,4 +1,4 @@
-//! Adds header fields to a forwarded message. Pure.
+//! Adds header fields to a forwarded message. Does no I/O.
 //!
 //! Storing a field in a header map is costly: it must be hashed, reference-counted, serialized and freed. For a message sent
 //! over HTTP/1, a field is therefore written directly as text if no later step reads it (docs/internals/adr/0031).

@@ -1,4 +1,4 @@
-//! Validates and decodes the body of a message. Pure.
+//! Validates and decodes the body of a message. Does no I/O.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue};

@@ -1,4 +1,4 @@
-//! Validates chunked bodies (RFC 9112 §7.1) incrementally. Pure.
+//! Validates chunked bodies (RFC 9112 §7.1) incrementally. Does no I/O.
 
 use super::fields::IS_TOKEN;
 use super::limits::Limits;

@@ -1,4 +1,4 @@
-//! Decodes a body that the `scanner` module has validated. Pure. The proxy instead uses the `body` module, which validates and
+//! Decodes a body that the `scanner` module has validated. Does no I/O. The proxy instead uses the `body` module, which validates and
 //! decodes in one pass.
 
 use bytes::{Buf as _, Bytes, BytesMut};

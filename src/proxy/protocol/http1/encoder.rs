@@ -1,4 +1,4 @@
-//! Serializes a body with its framing. Pure.
+//! Serializes a body with its framing. Does no I/O.
 
 use std::io::Write as _;
 

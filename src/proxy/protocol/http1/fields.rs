@@ -1,4 +1,4 @@
-//! Validates header lines, and derives the framing of the body from them. Pure.
+//! Validates header lines, and derives the framing of the body from them. Does no I/O.
 
 use super::violation::Violation;
 

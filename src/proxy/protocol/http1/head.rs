@@ -1,4 +1,4 @@
-//! Validates the head of a message line by line as it arrives, and locates its fields. Pure.
+//! Validates the head of a message line by line as it arrives, and locates its fields. Does no I/O.
 
 use bytes::BytesMut;
 

@@ -1,4 +1,4 @@
-//! Parses header names. Pure.
+//! Parses header names. Does no I/O.
 
 use http::HeaderName;
 

@@ -1,4 +1,4 @@
-//! A validated head, and the serialization of field lines. Pure.
+//! A validated head, and the serialization of field lines. Does no I/O.
 
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};

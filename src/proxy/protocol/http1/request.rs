@@ -1,4 +1,4 @@
-//! Reads the heads of requests. Pure.
+//! Reads the heads of requests. Does no I/O.
 
 use bytes::{Bytes, BytesMut};
 use http::header::{self, HeaderName, HeaderValue};

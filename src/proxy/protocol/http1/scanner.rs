@@ -1,4 +1,4 @@
-//! Scanners that validate a stream of messages without parsing it, for programs that have their own parser. Pure.
+//! Scanners that validate a stream of messages without parsing it, for programs that have their own parser. Does no I/O.
 
 use super::chunk::ChunkScanner;
 use super::fields::Framing;

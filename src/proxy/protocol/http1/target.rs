@@ -1,4 +1,4 @@
-//! Request targets and authorities (RFC 9112 §3.2, RFC 3986). Pure.
+//! Request targets and authorities (RFC 9112 §3.2, RFC 3986). Does no I/O.
 
 use std::net::Ipv6Addr;
 

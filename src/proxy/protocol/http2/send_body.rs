@@ -15,7 +15,7 @@ use hyper::body::{Body, Frame};
 
 /// The size below which a frame counts as small. Larger frames are bounded by h2's limit on buffered bytes.
 const SMALL_FRAME_BYTES: usize = 1024;
-/// Maximum small frames of a stream that wait for the socket.
+/// The maximum number of small frames that one stream may queue for the socket.
 const QUEUED_SMALL_FRAMES_MAX: usize = 32;
 /// The number of initial small frames that do not count toward a stream's backlog. Not tracking them saves two allocations for
 /// a short body.

@@ -1,4 +1,4 @@
-//! Selects the rules that a request is charged to, and its key under each. Pure.
+//! Selects the rules that a request is charged to, and its key under each. Does no I/O.
 //!
 //! The applicable rules, their order and the keys that all clients share are computed once per route. A request that no
 //! selector matches costs one hash per rule, and no allocation.

@@ -1,4 +1,4 @@
-//! Removes the usage event that Weir requested from a chat stream. Pure.
+//! Removes the token usage event from an LLM chat stream, if Weir requested that event. Does no I/O.
 
 use bytes::Bytes;
 

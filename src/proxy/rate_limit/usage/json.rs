@@ -1,4 +1,4 @@
-//! Finds the model, the token counts and the generated text in JSON that arrives in parts. Pure.
+//! Finds the model, the token counts and the generated text in JSON that arrives in parts. Does no I/O.
 //!
 //! The scanner tracks only strings and nesting, and validates nothing. SDKs accept invalid JSON such as unpaired surrogates and
 //! `NaN`. If the scanner rejected it, a client could avoid being charged by making the model produce such output. Keys are

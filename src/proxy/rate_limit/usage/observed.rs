@@ -1,4 +1,4 @@
-//! The values that a response has reported so far, and the tokens that follow from them. Pure.
+//! The values that a response has reported so far, and the tokens that follow from them. Does no I/O.
 
 use std::fmt;
 

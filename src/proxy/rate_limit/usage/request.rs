@@ -1,4 +1,4 @@
-//! Reads the top-level members of a request to an LLM API. Pure.
+//! Reads the top-level members of a request to an LLM API. Does no I/O.
 //!
 //! Unlike a response, a request is untrusted, and the provider's parser is unknown. The scanner therefore rejects the syntax on which
 //! parsers disagree. Below the top level it follows only strings and nesting, and leaves validation to the provider.

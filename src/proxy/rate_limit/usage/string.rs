@@ -1,4 +1,4 @@
-//! Finds the end of a JSON string, for the scanners of requests and responses. Pure.
+//! Finds the end of a JSON string, for the scanners of requests and responses. Does no I/O.
 
 /// The bytes that are tested at once after an escaped quote.
 const SCAN_BLOCK_BYTES: usize = 32;

@@ -1,4 +1,4 @@
-//! Decides whether dot segments can be forwarded unchanged, as signed S3 requests need. Pure.
+//! Decides whether dot segments can be forwarded unchanged, as signed S3 requests need. Does no I/O.
 //!
 //! Servers resolve all, some or none of them. They are harmless if every interpretation stays in one directory, and no route or
 //! rule distinguishes the paths in that directory.

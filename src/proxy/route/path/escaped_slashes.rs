@@ -1,4 +1,4 @@
-//! Checks that a request gets the same route and limits whether its encoded slashes are separators or data. Pure.
+//! Checks that a request gets the same route and limits whether its encoded slashes are separators or data. Does no I/O.
 
 use weir_config::request::path::RequestPath;
 

@@ -1,5 +1,5 @@
 //! Routes a path that has parameters, such as `/a;v=1`. Servlet containers remove such parameters, and other servers do not.
-//! Pure.
+//! Does no I/O.
 //!
 //! Weir does not know which kind of server its upstream is, and forwards parameters unchanged. It routes either the literal
 //! path or the path without parameters. The chosen form must enforce the restrictions of every interpretation.

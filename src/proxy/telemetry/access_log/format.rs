@@ -1,4 +1,4 @@
-//! Formats one line of the access log. Pure.
+//! Formats one line of the access log. Does no I/O.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

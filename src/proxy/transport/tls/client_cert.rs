@@ -1,4 +1,4 @@
-//! Describes a verified client certificate to upstreams, as `X-Forwarded-Client-Cert` in Envoy's format. Pure.
+//! Describes a verified client certificate to upstreams, as `X-Forwarded-Client-Cert` in Envoy's format. Does no I/O.
 //!
 //! `Hash` is the SHA-256 of the certificate, and `Subject` its subject in RFC 4514 form; its `URI` and `DNS` names follow. The
 //! certificate's holder may have chosen these names, so text that could end one value and begin another is escaped or omitted.

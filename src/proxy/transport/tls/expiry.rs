@@ -1,4 +1,4 @@
-//! Schedules the warnings about expiring certificates. Pure.
+//! Schedules the warnings about expiring certificates. Does no I/O.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Reports to operators that the latest requests to an upstream have all failed. Pure: time is an argument.
+//! Reports to operators that the latest requests to an upstream have all failed. Does no I/O: time is an argument.
 
 use std::fmt::Display;
 use std::sync::atomic::AtomicU64;

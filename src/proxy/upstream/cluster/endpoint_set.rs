@@ -1,4 +1,4 @@
-//! The endpoints of one upstream, with their health and ejection state. Pure: time is an argument.
+//! The endpoints of one upstream, with their health and ejection state. Does no I/O: time is an argument.
 //!
 //! An endpoint is used while it passes its health checks and is not ejected. If none qualifies, all are used (panic mode). Of
 //! a target's endpoints, only those with the best available priority are used.

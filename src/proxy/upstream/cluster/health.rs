@@ -1,4 +1,4 @@
-//! Derives an endpoint's health from consecutive health check results. Pure.
+//! Derives an endpoint's health from consecutive health check results. Does no I/O.
 
 use weir_config::HealthConfig;
 

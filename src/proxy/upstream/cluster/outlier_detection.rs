@@ -1,4 +1,4 @@
-//! Computes how long a failing endpoint is ejected, and how many may be. Pure: time is an argument.
+//! Computes how long a failing endpoint is ejected, and how many may be. Does no I/O: time is an argument.
 
 use std::time::Instant;
 

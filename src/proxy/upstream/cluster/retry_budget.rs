@@ -1,5 +1,5 @@
 //! Limits concurrent retries to a share of the requests in flight, so that retries do not multiply the load of a failing
-//! upstream (Google, "Site Reliability Engineering", ch. 22; Envoy's retry budgets). Pure.
+//! upstream (Google, "Site Reliability Engineering", ch. 22; Envoy's retry budgets). Does no I/O.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;

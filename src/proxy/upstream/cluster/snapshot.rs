@@ -1,4 +1,4 @@
-//! A snapshot of an upstream's endpoints, and their weights. Pure: time is an argument.
+//! A snapshot of an upstream's endpoints, and their weights. Does no I/O: time is an argument.
 
 use std::collections::HashMap;
 use std::sync::Arc;

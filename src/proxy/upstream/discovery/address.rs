@@ -1,4 +1,4 @@
-//! The addresses of a target, ranked by DNS and by their reachability from this host. Pure.
+//! The addresses of a target, ranked by DNS and by their reachability from this host. Does no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Weighted round robin, and least request with two random choices. Pure.
+//! Weighted round robin, and least request with two random choices. Does no I/O.
 //!
 //! An endpoint with weight zero is never selected; `fits` says whether an endpoint can take this request now.
 

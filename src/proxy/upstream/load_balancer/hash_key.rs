@@ -1,4 +1,4 @@
-//! Hashes the request attribute by which consistent hashing selects an endpoint. Pure.
+//! Hashes the request attribute by which consistent hashing selects an endpoint. Does no I/O.
 
 use std::net::IpAddr;
 

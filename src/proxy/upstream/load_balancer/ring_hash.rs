@@ -1,4 +1,4 @@
-//! Consistent hashing: maps keys to endpoints, so that few keys move when an endpoint is added or removed. Pure.
+//! Consistent hashing: maps keys to endpoints, so that few keys move when an endpoint is added or removed. Does no I/O.
 //!
 //! Every endpoint has points on a ring of hashes; a key belongs to the first point at or after its own hash (Karger et al.
 //! 1997; libketama). The hash has a fixed key, so all nodes and all versions agree.

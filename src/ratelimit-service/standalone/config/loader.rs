@@ -1,4 +1,4 @@
-//! Validates the descriptors of a configuration file or xDS resource and adds them to a [`DescriptorTree`]. Pure.
+//! Validates the descriptors of a configuration file or xDS resource and adds them to a [`DescriptorTree`]. Does no I/O.
 //!
 //! The checks are those of envoyproxy/ratelimit (`loadDescriptors` in src/config/config_impl.go).
 

@@ -1,4 +1,4 @@
-//! The configuration file format of envoyproxy/ratelimit. Pure.
+//! The configuration file format of envoyproxy/ratelimit. Does no I/O.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -1,4 +1,4 @@
-//! One node in the ledger of a pool: its last report, and the grants that follow it. Pure.
+//! One node in the ledger of a pool: its last report, and the grants that follow it. Does no I/O.
 //!
 //! Tokens that are granted to waiting requests are holds, until the node reports that it has spent or returned them.
 

@@ -1,4 +1,4 @@
-//! The arbiter's side of one token bucket or concurrency limit. Pure.
+//! The arbiter's side of one token bucket or concurrency limit. Does no I/O.
 //!
 //! It runs the single-node algorithm. Invariant: it grants only what is left after the leases of all nodes, and a node
 //! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round (`rounds`).

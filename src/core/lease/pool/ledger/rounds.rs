@@ -1,4 +1,4 @@
-//! The rounds in which the arbiter of a pool recalls leases, and the denials that follow them. Pure.
+//! The rounds in which the arbiter of a pool recalls leases, and the denials that follow them. Does no I/O.
 //!
 //! Slots can be released at any time, so a denial needs a round that began after the request arrived. In the first round
 //! of a busy period a client can finish on one node and reuse a leased slot of another, and be counted twice. From then on

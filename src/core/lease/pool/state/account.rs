@@ -1,4 +1,4 @@
-//! The holder's side of the lease of a pool: reports, grants and recalls. Pure.
+//! The holder's side of the lease of a pool: reports, grants and recalls. Does no I/O.
 
 use std::time::Duration;
 

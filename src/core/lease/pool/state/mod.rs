@@ -1,4 +1,4 @@
-//! One key of a token bucket or a concurrency limit on this node. Pure.
+//! One key of a token bucket or a concurrency limit on this node. Does no I/O.
 //!
 //! Without peers it runs the exact single-node algorithm. With peers it spends only the slots or tokens that it has leased
 //! from the arbiter of the key; `account.rs` has that side.
