@@ -9,6 +9,9 @@ use weir_config::{Config, HostInfo, Layer, Origin, SecretSources};
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};
 
+/// The sections of a configuration file that apply to an embedded node.
+const USED_SECTIONS: [&str; 3] = ["cluster", "limits", "rules"];
+
 /// The response header in which a handler reports the cost of a request under a refundable rule.
 const COST_HEADER: &str = "x-weir-cost";
 /// A placeholder header name for a tier's `for` selector. The configuration requires a selector, but only gateway nodes
@@ -198,8 +201,7 @@ impl Builder {
             file_reader: &weir_node::secrets::read_file,
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
-        let used_sections = ["cluster", "limits", "rules"];
-        let is_unused = |key: &str| !used_sections.iter().any(|used| key.starts_with(used));
+        let is_unused = |key: &str| !USED_SECTIONS.iter().any(|used| key.starts_with(used));
         layer.expand_secrets(&["Builder::config"], sources, is_unused);
         Ok(Config::resolve(layer, &surroundings)?)
     }

@@ -26,7 +26,7 @@ mod unnamed {
     pub(crate) use {weir_config::document as settings, weir_ratelimit_service::standalone as ratelimit};
 
     pub(crate) mod experiments {
-        pub(crate) use weir_sim::{TrafficStats as Traffic, *};
+        pub(crate) use weir_sim::TrafficStats as Traffic;
     }
 
     pub(crate) mod cluster {
