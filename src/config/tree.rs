@@ -97,7 +97,7 @@ impl Node {
         ConfigError::new(self.origin.clone(), problem, remedy)
     }
 
-    /// Returns the location of this node for error messages, with `key` as its key path.
+    /// Returns the location of this node for error messages, with `path` as its key path.
     pub fn at(&self, path: KeyPath) -> Location {
         let origin = self.origin.clone();
         Location { origin, path }

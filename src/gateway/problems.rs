@@ -53,10 +53,10 @@ impl ProblemSources {
 
     fn detect(&self) -> Vec<Problem> {
         let proxy = &self.proxy;
-        let raised = proxy.problems();
-        raised.raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
+        let problem_set = proxy.problems();
+        problem_set.raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
         if let Some(address) = proxy.detect_untrusted_proxy().map(|address| address.to_string()) {
-            raised.raise_event(Problem::ProxyNotTrusted { address });
+            problem_set.raise_event(Problem::ProxyNotTrusted { address });
         }
         let mut problems = Vec::clone(&self.reloads.config_problems.load());
         let reload_error = self.reloads.last_error();

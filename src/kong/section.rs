@@ -3,12 +3,12 @@
 use weir_config::document::Item;
 
 /// Writes keys that are omitted when they have no value.
-pub(crate) trait SetIfSome {
+pub(crate) trait SetIfPresent {
     /// Puts a list or a section under `key`, unless it is empty.
-    fn put_nonempty(&mut self, key: &str, item: Item);
+    fn set_if_nonempty(&mut self, key: &str, item: Item);
 
     /// Puts a list of `texts` under `key`, unless it is empty.
-    fn put_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>);
+    fn set_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>);
 
     /// Sets `key` if there is a `value`.
     fn set_if_some(&mut self, key: &str, value: Option<impl ToString>);
@@ -19,15 +19,15 @@ pub(crate) trait SetIfSome {
     }
 }
 
-impl SetIfSome for Item {
-    fn put_nonempty(&mut self, key: &str, item: Item) {
+impl SetIfPresent for Item {
+    fn set_if_nonempty(&mut self, key: &str, item: Item) {
         if !item.is_empty() {
             self.put(key, item);
         }
     }
 
-    fn put_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>) {
-        self.put_nonempty(key, Item::texts(self.origin(), texts));
+    fn set_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>) {
+        self.set_if_nonempty(key, Item::texts(self.origin(), texts));
     }
 
     fn set_if_some(&mut self, key: &str, value: Option<impl ToString>) {

@@ -95,11 +95,13 @@ impl ClientLookup<'_> {
     fn key_by_display_name(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, ClientLookupError> {
         let mut keys = self.limiter.names().keys(name);
         keys.retain(|key| self.has_usage(rule, *key));
-        let (name, count) = (name.to_owned(), keys.len());
         match *keys {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => Err(ClientLookupError::Ambiguous { name, count }),
+            _ => Err(ClientLookupError::Ambiguous {
+                name: name.to_owned(),
+                count: keys.len(),
+            }),
         }
     }
 

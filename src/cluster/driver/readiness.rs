@@ -7,7 +7,6 @@ use tokio::sync::watch;
 /// Decides when a starting node may take traffic. The node is ready once it has caught up with its peers, or once the wait for
 /// a peer has timed out. Without this wait, a new node would admit requests for keys that have already reached their limit in
 /// the cluster.
-#[derive(Default)]
 pub(crate) struct Readiness {
     ready: watch::Sender<bool>,
     /// Whether discovery shows that there is no peer to wait for.
@@ -32,8 +31,11 @@ impl Readiness {
         Self {
             ready,
             is_alone,
+            is_missing_from_dns: false,
+            last_missing_from_dns_at: Duration::ZERO,
             peer_wait_timeout: join_grace,
-            ..Self::default()
+            has_peers: false,
+            has_ever_had_peers: false,
         }
     }
 

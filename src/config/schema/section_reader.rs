@@ -283,10 +283,12 @@ impl<'a> Section<'a> {
                 origin: entry.key_origin.clone(),
                 path: self.key_path(&entry.key),
             };
-            let valid_keys = format!("valid keys are {}", self.known_keys.join(", "));
             let remedy = match find_key_synonym(&entry.key, &self.known_keys) {
                 Some(key) => format!("did you mean `{key}`?"),
-                None => did_you_mean_or(&entry.key, &self.known_keys, &valid_keys),
+                None => {
+                    let valid_keys = format!("valid keys are {}", self.known_keys.join(", "));
+                    did_you_mean_or(&entry.key, &self.known_keys, &valid_keys)
+                }
             };
             let problem = format!("unknown key `{}`", sanitize_for_message(&entry.key));
             self.errors.error(&at, problem, remedy);

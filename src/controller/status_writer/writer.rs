@@ -291,8 +291,10 @@ impl WriteHistory {
 
 fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
     // Events about cluster-scoped objects go to the default namespace.
-    let namespace = Some(&*event.name.namespace).filter(|namespace| !namespace.is_empty());
-    let namespace = namespace.unwrap_or("default");
+    let namespace = match &*event.name.namespace {
+        "" => "default",
+        namespace => namespace,
+    };
     let body = json!({
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
+use weir_rules::{Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
 use super::record::{
     ClientId, ClientProfile, LimitList, OVERRIDE_RETENTION, Override, OverrideKind, TierHistory,
@@ -91,8 +91,8 @@ impl<'l> Clients<'l> {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
         let is_over = |time: UnixMillis| time.plus(OVERRIDE_LOOKUP_GRACE) <= now;
-        let bans = &store.bans.overridden_rules;
-        bans.remove_idle_families(|_, last_used| is_over(last_used));
+        let rules_with_bans = &store.bans.overridden_rules;
+        rules_with_bans.remove_idle_families(|_, last_used| is_over(last_used));
         let limits = &store.limits.overridden_rules;
         limits.remove_idle_families(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
         self.refresh_override_lookups();
@@ -182,8 +182,7 @@ impl<'l> Clients<'l> {
     /// Returns whether `key` has any usage or an automatic ban under the rule at `index`.
     #[must_use]
     pub fn has_usage(self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
-        let (rule, hits) = (index, Hits::ONE);
-        let charge = Charge { rule, key, hits };
+        let charge = Charge::single_hit(index, key);
         let states = self.limiter.peek(&[charge], now).windows;
         states.iter().any(|state| state.remaining < state.limit)
             || self.limiter.banned_until(index, key, now).is_some()

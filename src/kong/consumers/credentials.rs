@@ -8,7 +8,7 @@ use super::groups::{self, consumer_records, plugin_that_may_deny};
 use super::jwt_issuers::issuers;
 use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::{Entity, Model};
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// The number of hexadecimal digits in the SHA-1 hash that Kong stores for a password.
 const PASSWORD_HASH_CHARS: usize = 40;
@@ -48,15 +48,15 @@ pub(crate) fn convert_consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<I
             item.set_if_some(key, record.text(key));
         }
         let groups = groups::consumer_groups(model, index);
-        item.put_texts("groups", groups);
-        item.put_nonempty("keys", Item::list(&record.location.origin, api_keys));
+        item.set_texts("groups", groups);
+        item.set_if_nonempty("keys", Item::list(&record.location.origin, api_keys));
         let mut basic = Item::section(&record.location.origin);
         for (username, hash) in passwords {
             basic.put(username, hash);
         }
-        item.put_nonempty("basic", basic);
+        item.set_if_nonempty("basic", basic);
         let issuers = issuers(model, consumer, notes);
-        item.put_nonempty("tokens", Item::list(&record.location.origin, issuers));
+        item.set_if_nonempty("tokens", Item::list(&record.location.origin, issuers));
         record.warn_unsupported(&UNSUPPORTED_CREDENTIALS);
         if let Some(plugin) = plugin_that_may_deny(model, index) {
             let kind = plugin.kind;

@@ -37,8 +37,9 @@ impl<'m, 'a> Converter<'m, 'a> {
     pub(crate) fn route_outlines(&self) -> Vec<RouteSummaryEntry> {
         let mut outlines: Vec<RouteSummaryEntry> = Vec::new();
         let mut by_route = HashMap::new();
-        let is_served = |draft: &&RouteDraft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_));
-        for draft in self.route_drafts.iter().filter(is_served) {
+        let is_not_https_redirect =
+            |draft: &&RouteDraft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_));
+        for draft in self.route_drafts.iter().filter(is_not_https_redirect) {
             let closed_by = self.fail_closed_cause(draft).map(|closure| closure.remedy);
             let index = *by_route.entry(draft.kong_route).or_insert(outlines.len());
             match outlines.get_mut(index) {

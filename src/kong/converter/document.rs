@@ -7,7 +7,7 @@ use super::context::Converter;
 use super::routes::not_found_route;
 use crate::consumers::{convert_consumers, groups};
 use crate::plugins::SyncPolicyMapping;
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 use crate::upstreams::ServiceTarget;
 
 impl Converter<'_, '_> {
@@ -28,12 +28,12 @@ impl Converter<'_, '_> {
                 .warn(&at, problem, "every request gets 404, as in Kong");
         }
         let consumers = Item::list(origin, convert_consumers(self.model, self.diagnostics));
-        document.put_texts("consumer_groups", groups::all_group_names(self.model));
-        document.put_nonempty("consumers", consumers);
+        document.set_texts("consumer_groups", groups::all_group_names(self.model));
+        document.set_if_nonempty("consumers", consumers);
         self.put_rules(&mut document, policies);
         let upstreams = self.services.iter().filter_map(ServiceTarget::upstream);
         let upstreams = Item::list(origin, upstreams.map(|upstream| upstream.item.clone()));
-        document.put_nonempty("upstreams", upstreams);
+        document.set_if_nonempty("upstreams", upstreams);
         let mut proxy = Item::section(origin);
         proxy.comment("Use Kong's header capitalization, such as `X-RateLimit-Limit-Minute`.");
         proxy.set("header_case", "title");
@@ -50,7 +50,7 @@ impl Converter<'_, '_> {
             routes.push(not_found_route(origin, &all_routes));
         }
         let routes = Item::list(origin, routes);
-        document.put_nonempty("all_routes", all_routes);
+        document.set_if_nonempty("all_routes", all_routes);
         document.put("routes", routes);
         self.put_access_log(&mut document);
         self.report_unconverted_plugins();

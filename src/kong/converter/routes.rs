@@ -8,7 +8,7 @@ use super::unsupported::FailClosedCause;
 use crate::model::{AUTH_PLUGINS, lua};
 use crate::plugins::{self, ROUTE_PLUGINS, auth, effective_plugins, error_reply, transformers};
 use crate::routes::{RequestHandling, RouteDraft, path_template, strip_prefix_rewrite};
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {
@@ -164,7 +164,7 @@ impl<'a> Converter<'_, 'a> {
             let changes = local.or(common).cloned();
             let changes = changes.unwrap_or_else(|| Item::section(&record.location.origin));
             let changes = transformers::add_header_removals(changes, &fields);
-            item.put_nonempty("request_headers", changes);
+            item.set_if_nonempty("request_headers", changes);
         }
         item.set_if_true("strip_prefix", strips);
         let strips_pattern = rewrite.get("regex").is_some() && !has_path_template;
@@ -176,7 +176,7 @@ impl<'a> Converter<'_, 'a> {
         if !preserves && rewrite.get("host").is_none() {
             item.set("preserve_host", false);
         }
-        item.put_nonempty("rewrite", rewrite);
+        item.set_if_nonempty("rewrite", rewrite);
     }
 }
 

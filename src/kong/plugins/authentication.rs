@@ -6,7 +6,7 @@ use weir_config::sanitize_for_message;
 use crate::consumers::groups::{self, plugin_that_may_deny};
 use crate::input::Record;
 use crate::model::{Model, Plugin};
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// Returns the authentication `plugins` that determine access. If some plugins reject anonymous clients, only those are
 /// returned, and a client must satisfy all of them. If every plugin allows anonymous clients, all are returned.
@@ -37,7 +37,7 @@ pub(crate) fn auth(model: &Model<'_>, plugins: &[&Plugin<'_>], acl: Option<&Plug
             }
             "jwt" => {
                 from.extend(jwt_locations(config));
-                item.put_nonempty("tokens", convert_jwt_settings(config));
+                item.set_if_nonempty("tokens", convert_jwt_settings(config));
                 runs_on_preflight |= config.read_flag("run_on_preflight", true);
             }
             _ => {
@@ -49,8 +49,12 @@ pub(crate) fn auth(model: &Model<'_>, plugins: &[&Plugin<'_>], acl: Option<&Plug
         // Kong runs all plugins for an anonymous client, and the last one selects the consumer.
         anonymous =
             anonymous_consumer_ref(plugin).and_then(|reference| anonymous_name(model, config, reference));
-        config.ignore_fields(&["realm", "identity_realms"]);
-        config.ignore_fields(&["secret_is_base64", "brute_force_protection"]);
+        config.ignore_fields(&[
+            "realm",
+            "identity_realms",
+            "secret_is_base64",
+            "brute_force_protection",
+        ]);
         config.reject_unknown_fields();
     }
     let mut seen = std::collections::HashSet::new();

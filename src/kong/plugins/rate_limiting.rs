@@ -7,7 +7,7 @@ use crate::consumers::groups;
 use crate::input::Diagnostics;
 use crate::model::{Model, Plugin};
 use crate::names::UniqueNames;
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
@@ -54,10 +54,19 @@ pub(crate) fn convert_to_rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mu
         put_advanced_settings(plugin, &mut item, notes)
     } else {
         put_windows(plugin, &mut item, notes);
-        config.ignore_fields(&["sync_rate", "redis", "redis_host", "redis_port"]);
-        config.ignore_fields(&["redis_password", "redis_username"]);
-        config.ignore_fields(&["redis_timeout", "redis_database"]);
-        config.ignore_fields(&["redis_ssl", "redis_ssl_verify", "redis_server_name"]);
+        config.ignore_fields(&[
+            "sync_rate",
+            "redis",
+            "redis_host",
+            "redis_port",
+            "redis_password",
+            "redis_username",
+            "redis_timeout",
+            "redis_database",
+            "redis_ssl",
+            "redis_ssl_verify",
+            "redis_server_name",
+        ]);
         // Before Kong 3.0, the default policy was `cluster`.
         let is_legacy = model.has_unprefixed_regex_paths;
         let default = if is_legacy { "cluster" } else { "local" };
@@ -257,7 +266,7 @@ fn put_denial_response(plugin: &Plugin<'_>, item: &mut Item) {
         }
     }
     denied.set_if_some("message", config.text("error_message"));
-    item.put_nonempty("denied", denied);
+    item.set_if_nonempty("denied", denied);
     if config.read_flag("hide_client_headers", false) {
         item.set("headers", "none");
     }

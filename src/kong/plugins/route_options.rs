@@ -7,7 +7,7 @@ use weir_config::{AgentPattern, Origin, header_change_error, sanitize_for_messag
 
 use super::transformers;
 use crate::model::Plugin;
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// Kong's default header for the correlation ID.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
@@ -39,7 +39,7 @@ fn convert_bot_detection(plugin: &Plugin<'_>) -> Option<Item> {
             let problem = format!("unsupported regular expression `{shown_pattern}`");
             config.warn(key, problem, "the pattern is skipped");
         }
-        item.put_texts(key, known);
+        item.set_texts(key, known);
     }
     item.set("deny_robots", true);
     config.reject_unknown_fields();
@@ -98,9 +98,9 @@ fn convert_cors(plugin: &Plugin<'_>) -> Option<Item> {
         // Browsers interpret `*` as all headers except `Authorization`, but servers intend it to mean all headers.
         headers.clear();
     }
-    item.put_texts("methods", methods);
-    item.put_texts("headers", headers);
-    item.put_texts("exposed_headers", names("exposed_headers"));
+    item.set_texts("methods", methods);
+    item.set_texts("headers", headers);
+    item.set_texts("exposed_headers", names("exposed_headers"));
     if config.read_flag("credentials", false) {
         if is_any {
             let problem = "CORS credentials cannot be allowed for all origins";
@@ -146,7 +146,7 @@ fn convert_ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.location.origin);
     for (key, texts) in plugin.allow_and_deny_lists() {
-        item.put_texts(key, texts);
+        item.set_texts(key, texts);
     }
     for key in ["status", "message"] {
         item.set_if_some(key, config.text(key));

@@ -9,7 +9,7 @@ use weir_config::{Template, header_change_error, sanitize_for_message};
 use crate::input::{Diagnostics, LiteralEncoding, Record};
 use crate::model::Plugin;
 use crate::routes::has_template;
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// Kong's transformations in the order in which it applies them, each with Weir's name for it.
 const KONG_TO_WEIR_OPERATIONS: [(&str, &str); 5] = [
@@ -239,9 +239,9 @@ fn build_changes_section(
         }
     }
     let mut item = Item::section(origin);
-    item.put_texts("remove", removed);
+    item.set_texts("remove", removed);
     for (kind, section) in sections {
-        item.put_nonempty(kind, section);
+        item.set_if_nonempty(kind, section);
     }
     item
 }

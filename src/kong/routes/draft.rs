@@ -10,7 +10,7 @@ use super::priority::{Host, Matcher, Path, assign_priorities};
 use crate::input::Diagnostics;
 use crate::model::Model;
 use crate::names::UniqueNames;
-use crate::section::SetIfSome as _;
+use crate::section::SetIfPresent as _;
 
 /// The maximum number of matches in all routes. Ordering them takes quadratic time.
 const TOTAL_MATCHES_MAX: usize = 5_000;
@@ -133,14 +133,17 @@ fn split_route(model: &Model<'_>, route: usize, names: &mut UniqueNames) -> Vec<
     } else {
         RequestHandling::KeepPath
     };
-    let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
         (false, _, _) => add(name, RequestHandling::KeepPath, [prefixes, patterns].concat()),
         (true, _, true) => add(name, prefix_handling, prefixes),
-        (true, true, false) => add(name, regex_handling, patterns),
+        (true, true, false) => {
+            let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
+            add(name, regex_handling, patterns);
+        }
         (true, false, false) => {
             let regex_name = names.allocate(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
+            let regex_handling = RequestHandling::StripRegexMatch(regexes(&patterns));
             add(regex_name, regex_handling, patterns);
         }
     }
@@ -172,7 +175,7 @@ impl RouteDraft {
             Host::Suffix(end) => format!("*{end}"),
             Host::Prefix(start) => format!("{start}*"),
         };
-        item.put_texts("hosts", hosts.iter().map(text));
+        item.set_texts("hosts", hosts.iter().map(text));
         if let [matcher] = self.matches.as_slice() {
             let priority = self.match_priorities.first().copied().unwrap_or(0);
             self.put_match_conditions(&mut item, matcher, priority);
@@ -198,14 +201,14 @@ impl RouteDraft {
             Path::Prefix(start) => item.set("path_starts_with", start),
             Path::Regex(pattern) => item.set("path_regex", allow_any_suffix(pattern)),
         }
-        item.put_texts("methods", &matcher.methods);
+        item.set_texts("methods", &matcher.methods);
         let mut headers = Item::section(origin);
         for (name, pattern) in &matcher.headers {
             let mut condition = Item::section(origin);
             condition.put("regex", Item::interpolated(origin, pattern.clone()));
             headers.put(name, condition);
         }
-        item.put_nonempty("headers", headers);
+        item.set_if_nonempty("headers", headers);
         if matcher.is_http_only {
             item.set("scheme", "http");
         }

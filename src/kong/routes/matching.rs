@@ -319,8 +319,11 @@ fn parse_hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Ho
             let remedy = "put the wildcard at the start or end, as Kong requires";
             notes.error(at, problem, remedy);
         }
-        let host = text.split(':').next().unwrap_or_default().to_owned();
-        if let Some((_, port)) = text.split_once(':') {
+        let (host, port) = match text.split_once(':') {
+            Some((host, port)) => (host.to_owned(), Some(port)),
+            None => (text.clone(), None),
+        };
+        if let Some(port) = port {
             let shown_port = sanitize_for_message(port);
             let problem = format!("matching by port ({shown_port}) is not supported");
             notes.warn(at, problem, "the route matches the host on any port");

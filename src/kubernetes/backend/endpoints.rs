@@ -79,8 +79,8 @@ fn pod_addresses(service: &Service, port: &ServicePort, slices: &[EndpointSlice]
     let collect = |(allows_terminating, is_first): (bool, bool)| {
         let is_wanted =
             |endpoint: &Endpoint| is_ready(endpoint) || allows_terminating && is_serving(endpoint);
-        let is_in_family = |slice: &&EndpointSlice| (slice.address_type == first) == is_first;
-        let slices = slices.iter().filter(is_in_family);
+        let is_wanted_family = |slice: &&EndpointSlice| (slice.address_type == first) == is_first;
+        let slices = slices.iter().filter(is_wanted_family);
         let addresses = slices.flat_map(|slice| slice_addresses(slice, port, &is_wanted));
         Vec::from_iter(addresses.collect::<BTreeSet<_>>())
     };

@@ -138,7 +138,9 @@ fn priorities_by_precedence(
 ) -> BTreeMap<HostPrecedence, u16> {
     let all = || levels.values().flatten();
     let mut by_host = BTreeMap::new();
-    if all().all(|(host, level)| by_host.insert(host, level).is_none_or(|other| other == level)) {
+    let is_host_order_enough =
+        all().all(|(host, level)| by_host.insert(host, level).is_none_or(|other| other == level));
+    if is_host_order_enough {
         return BTreeMap::new();
     }
     let levels = all().map(|(_, level)| *level);

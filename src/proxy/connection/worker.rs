@@ -165,9 +165,12 @@ impl Worker {
     }
 
     fn connections_on(&self, listener: &Rc<WorkerListener>) -> Vec<Rc<Connection>> {
-        let mut connections = self.connections();
-        connections.retain(|connection| Rc::ptr_eq(connection.listener(), listener));
-        connections
+        self.connections
+            .borrow()
+            .values()
+            .filter(|connection| Rc::ptr_eq(connection.listener(), listener))
+            .cloned()
+            .collect()
     }
 
     /// Returns whether clients are being asked to send further requests elsewhere.

@@ -62,7 +62,8 @@ impl UpstreamError {
         use TransportError::{Closed, Http2, Io};
         match self {
             Self::ConnectionBroken(error) => matches!(error, Closed | Io(_) | Http2(_)),
-            _ => matches!(self, Self::InvalidResponse),
+            Self::InvalidResponse => true,
+            _ => false,
         }
     }
 

@@ -64,8 +64,10 @@ impl Evaluator {
         let updates = limited.filter_map(|limited| self.build_counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.options);
-        let exceeds_zero_limit = DescriptorWithLimit::exceeds_zero_limit;
-        let has_zero_limit = limits.iter().flatten().any(exceeds_zero_limit);
+        let has_zero_limit = limits
+            .iter()
+            .flatten()
+            .any(DescriptorWithLimit::exceeds_zero_limit);
         let stop_increment = behavior.stop_increment_over_limit.then_some(has_zero_limit);
         let counts = self.count_each(updates.collect(), stop_increment).await;
         let mut counts = counts.into_iter();

@@ -101,8 +101,8 @@ impl Server {
     ) -> io::Result<Vec<JoinHandle<()>>> {
         let server = Arc::new(self);
         let spawn = |(index, socket)| {
-            let mut runtime = tokio::runtime::Builder::new_current_thread();
-            let runtime = runtime.enable_all().build()?;
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            let runtime = builder.enable_all().build()?;
             let listener = {
                 let _entered = runtime.enter();
                 Listener::new(socket)?

@@ -252,9 +252,11 @@ impl EnvReader {
             parse_key_value_pairs(text)?.into_iter().map(header).collect()
         });
         let uses_tls = self.read_bool("CONFIG_GRPC_XDS_SERVER_USE_TLS", false);
-        let cert = "CONFIG_GRPC_XDS_CLIENT_TLS_CERT";
         let tls = uses_tls.then(|| ClientTlsFiles {
-            identity: self.read_key_pair_paths(cert, "CONFIG_GRPC_XDS_CLIENT_TLS_KEY"),
+            identity: self.read_key_pair_paths(
+                "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
+                "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
+            ),
             ca: self.read_path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
             server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
         });
@@ -358,8 +360,10 @@ impl EnvReader {
 
     fn record_error(&mut self, name: &'static str, problem: &str, remedy: &str) {
         self.errors.push(ConfigError {
+            origin: Origin::Variable(name.into()),
+            key: String::new(),
+            problem: problem.to_owned(),
             remedy: remedy.to_owned(),
-            ..super::config::loader::config_error(&Origin::Variable(name.into()), problem)
         });
     }
 }

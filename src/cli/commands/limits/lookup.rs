@@ -46,8 +46,11 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
 /// Returns a label for the counter key of `limit`, if the key has several parts or is shared with other clients.
 fn key_label(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
-    let is_request_part = matches!(by, "path" | "method" | "credential" | "model");
-    let is_other = by.contains('+') || is_request_part || matches!(by, "all" | "route" | "upstream");
+    let is_other = by.contains('+')
+        || matches!(
+            by,
+            "all" | "route" | "upstream" | "path" | "method" | "credential" | "model"
+        );
     let name = limit.name.as_ref().unwrap_or(&limit.key);
     (is_other && *name != view.client).then(|| sanitize(name).into_owned())
 }

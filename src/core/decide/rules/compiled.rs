@@ -68,8 +68,9 @@ impl ClientSettings {
 impl RuleTable {
     /// Creates the first table of a limiter, in which all windows have the policies of `rules`.
     pub(crate) fn new(rules: Rules, mode: SyncMode) -> Self {
-        let (rules, on_failure) = ((rules, Arc::default()), FailureModes::default());
-        Self::build(rules, mode, on_failure, 0, |_, policy, _| policy.into())
+        let definitions = (rules, Arc::default());
+        let on_failure = FailureModes::default();
+        Self::build(definitions, mode, on_failure, 0, |_, policy, _| policy.into())
     }
 
     /// Returns a new table that uses `mode`. If the old or the new mode is bounded, windows that start at or before `from` keep

@@ -182,8 +182,8 @@ impl ClockOffset {
     fn add_sample(&mut self, sent_at: UnixMillis, now: Now) {
         let bucket = now.monotonic.as_secs() / CLOCK_SAMPLE_PERIOD.as_secs();
         if bucket != self.sample_period_index {
-            let is_next_period = || bucket == self.sample_period_index + 1;
-            self.previous_period_offset_ms = self.current.take().filter(|_| is_next_period());
+            let is_next_period = bucket == self.sample_period_index + 1;
+            self.previous_period_offset_ms = self.current.take().filter(|_| is_next_period);
             self.sample_period_index = bucket;
         }
         let ahead = i128::from(sent_at.0) - i128::from(now.wall.0);
@@ -207,7 +207,7 @@ pub(crate) struct MemberDiff {
 }
 
 /// All known replicas, addressed by a small index. This node is at [`LOCAL`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
@@ -235,11 +235,15 @@ impl Origins {
         Self {
             by_id: BTreeMap::from([(me.clone(), LOCAL)]),
             slots: vec![Some(Origin::new(me))],
+            vacant_indices: Vec::new(),
             active_replicas: vec![LOCAL],
+            maintenance_cursor: 0,
+            ignored_replica_count: 0,
+            peer_addrs: Arc::from([]),
+            push_addrs: Arc::from([]),
             push_fanout: config.push_fanout,
             limit_sharing_replica_count: 1,
             replica_count_min: config.min_replicas,
-            ..Self::default()
         }
     }
 

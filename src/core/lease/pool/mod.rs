@@ -61,7 +61,6 @@ pub(crate) struct PoolLimit {
 }
 
 /// The bounded, sharded table of all token buckets and concurrency limits on this node.
-#[derive(Default)]
 pub(crate) struct Pools {
     shards: Box<[Mutex<Shard>]>,
     shard_capacity: usize,
@@ -101,7 +100,13 @@ impl Pools {
             shards: (0..SHARD_COUNT).map(|_| Mutex::default()).collect(),
             shard_capacity: ((rows / POOL_SIZE_IN_ROWS) as usize / SHARD_COUNT).max(POOLS_PER_SHARD_MIN),
             serial_counter: AtomicU64::new(1),
-            ..Self::default()
+            node_count: AtomicU64::new(0),
+            has_implicit_leases: AtomicBool::new(false),
+            urgent_report_queue: SegQueue::new(),
+            next_tick_report_queue: SegQueue::new(),
+            dropped_level_count: AtomicU64::new(0),
+            configured_buckets: ArcSwap::default(),
+            former_bucket_ids: Mutex::default(),
         }
     }
 

@@ -106,8 +106,9 @@ impl Rows {
         loop {
             let victim = self.choose_victim(candidates, new_group)?;
             let row = self.row_ref(victim.slot, self.slots[victim.slot].state());
-            let mut remaining = candidates.iter_mut();
-            let unmarked = remaining.find(|one| one.slot == victim.slot && !one.has_waiters);
+            let unmarked = candidates
+                .iter_mut()
+                .find(|one| one.slot == victim.slot && !one.has_waiters);
             match unmarked.filter(|_| row.is_some_and(|row| self.watcher.is_watched(row))) {
                 Some(candidate) => candidate.has_waiters = true,
                 None => return Some(victim),

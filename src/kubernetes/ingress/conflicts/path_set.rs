@@ -35,7 +35,11 @@ impl<'p> PathSet<'p> {
             Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), PrefixCoverage::AnySuffix),
             Path::Regex(pattern) => regex_prefix_and_coverage(pattern),
         };
-        let prefix = if prefix.is_empty() { "/" } else { &prefix }.to_ascii_lowercase();
+        let prefix = if prefix.is_empty() {
+            "/".to_owned()
+        } else {
+            prefix.to_ascii_lowercase()
+        };
         Self {
             prefix,
             coverage,

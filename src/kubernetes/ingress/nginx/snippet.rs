@@ -23,8 +23,8 @@ pub(crate) fn translate_snippet(
     let (routing, mut rest): (Vec<_>, Vec<_>) = directives.iter().partition(is_routing);
     rest.retain(|directive| !matches!(directive.words()[..], [name, ..] if NO_OP_DIRECTIVES.contains(&name)));
     let mut routes = options.snippet_routes.clone();
-    let is_unsupported = |directive: &&Directive| routes.add_directive(directive, scope).is_none();
-    if routing.iter().any(is_unsupported) {
+    let try_add = |directive: &&Directive| routes.add_directive(directive, scope).is_some();
+    if !routing.iter().all(try_add) {
         return false;
     }
     // Each location of ingress-nginx has its own request headers, which replace those of the server.

@@ -96,7 +96,7 @@ fn authorize_route<'c>(
     };
     let quota_authentication = authed.routed.route.authentication.as_ref()?;
     let proof = (quota_authentication, authed.caller.as_ref()?);
-    let credentials = (subject.headers, subject.query);
-    let caller = authentication.reverify_caller(&shared.consumers, proof, credentials, wall_clock)?;
+    let headers_and_query = (subject.headers, subject.query);
+    let caller = authentication.reverify_caller(&shared.consumers, proof, headers_and_query, wall_clock)?;
     Some((route, Some(caller)))
 }

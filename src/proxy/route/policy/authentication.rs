@@ -174,8 +174,10 @@ impl RouteAuth {
 
     /// Returns `target` without the credentials in its query, if it has any and `hide_credentials` is set.
     pub(crate) fn strip_query_credentials(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
-        let sources = self.hides_credentials.then_some(&self.sources)?;
-        without_credentials(sources, target)
+        if !self.hides_credentials {
+            return None;
+        }
+        without_credentials(&self.sources, target)
     }
 }
 

@@ -65,8 +65,8 @@ pub(crate) fn from_srv(
         let routable = addresses.iter().filter(|address| address.is_routable()).count();
         let unroutable = addresses.len() - routable;
         for address in &addresses {
-            let is_reachable = address.is_routable();
-            let count = if is_reachable { routable } else { unroutable } as f64;
+            let is_routable = address.is_routable();
+            let count = if is_routable { routable } else { unroutable } as f64;
             let shares = priorities.entry(address.priority).or_default();
             let share = shares.entry(address.socket).or_default();
             *share = (share.0 + f64::from(target.weight) / count, share.1 + 1.0 / count);

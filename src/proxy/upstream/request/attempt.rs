@@ -110,8 +110,14 @@ impl AttemptResult {
         if loss == Some(RequestLossReason::GoAway) {
             lease.mark_draining();
         }
-        let undelivered = is_undelivered.then_some(RequestLossReason::Undelivered);
-        Self::Failed(error, loss.map(|loss| undelivered.unwrap_or(loss)))
+        let loss = loss.map(|loss| {
+            if is_undelivered {
+                RequestLossReason::Undelivered
+            } else {
+                loss
+            }
+        });
+        Self::Failed(error, loss)
     }
 }
 

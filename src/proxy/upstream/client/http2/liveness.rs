@@ -19,7 +19,9 @@ pub(crate) struct ServerSilenceTimer(Cell<Option<Instant>>);
 impl ServerSilenceTimer {
     /// Records a request at `now`, unless the timer is already running.
     pub(crate) fn start(&self, now: Instant) {
-        self.0.set(self.0.get().or(Some(now)));
+        if self.0.get().is_none() {
+            self.0.set(Some(now));
+        }
     }
 
     /// Returns whether the server has sent nothing for `limit` since a request.
