@@ -12,7 +12,7 @@ pub enum Problem {
     NoPeers,
     /// A newer process has the same node ID, so peers ignore the counts of this one.
     DuplicateNodeId,
-    /// These peers have other rules or identity settings. The rules that differ are counted separately.
+    /// These peers have other rules or identity settings. Each node enforces its own limits, and may count separately.
     ConfigurationDiffers(Vec<String>),
     /// `weir limits set` has added a concurrency limit to these rules, but the application calls `check`, which takes no slot.
     /// Only `acquire` and layers enforce concurrency limits. The other limits of the rules still apply.
@@ -95,8 +95,8 @@ impl fmt::Display for Problem {
             ),
             Self::ConfigurationDiffers(peers) => write!(
                 f,
-                "rules or identity settings differ from those of {}, so the affected limits are counted separately; deploy \
-                 the same configuration to all nodes",
+                "rules or identity settings differ from those of {}, so each node enforces its own limits and may count \
+                 separately; deploy the same configuration to all nodes",
                 peers.join(", ")
             ),
             Self::ConcurrencyNotEnforced(rules) => write!(

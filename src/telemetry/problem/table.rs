@@ -201,7 +201,7 @@ impl Problem {
                 Soon,
                 "configuration-differs",
                 format!(
-                    "rules or identity settings differ between {nodes} and {}: the affected limits are counted separately",
+                    "rules or identity settings differ between {nodes} and {}: each enforces its own limits, and may count separately",
                     join_names(peers.iter().cloned())
                 ),
                 "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
