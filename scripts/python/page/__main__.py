@@ -104,8 +104,8 @@ def manages_a_client(report: Report, browser: Browser, nodes: list[Node]) -> Non
         return ask(nodes[2].listen, "/", x_customer="acme")
 
     report.equal("a raised client is admitted", act("Raise the limit of acme", "Set limit", "acme now has 40/day"), 200)
-    report.equal("a blocked client is denied", act("Block acme", "Block client", "Blocked acme until"), 429)
-    report.equal("a reset lifts the block", act("Reset acme", "Reset usage", "Reset acme."), 200)
+    report.equal("a banned client is denied", act("Ban acme", "Ban client", "Banned acme until"), 429)
+    report.equal("a reset lifts the ban", act("Reset acme", "Reset usage", "Reset acme."), 200)
     page.locator("#chart-denied[points*=',']").wait_for(state="attached")
     report.equal("the actions cause no browser errors", complaints, [])
     page.close()

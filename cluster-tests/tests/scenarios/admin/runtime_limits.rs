@@ -95,7 +95,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
     );
     let listed = run_weir_limits(&cluster.nodes[0], &["list"]).await.unwrap();
     assert!(
-        listed.contains("set on d at ") && listed.contains("configured: 3/year"),
+        listed.contains("changed on d at ") && listed.contains("configured: 3/year"),
         "{listed}"
     );
     let said = run_weir_limits(&cluster.nodes[2], &["unset", "default"])
