@@ -183,7 +183,13 @@ MUTATIONS = [
     skip("refunds-are-lost", "lease/bucket/balance.rs", "cap_held_tokens", "", NO_FAULT),
     skip("no-standby", "lease/slots/standby.rs", "slots_of", "0", FAULTY_NODE),
     skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_level_push_due", "false", "directed::a_successor_knows"),
-    skip("no-quiet-nodes", "lease/pool/ledger/mod.rs", "mark_possible_implicit_leases", "", "tests::pools::a_node_that_returns"),
+    skip(
+        "no-quiet-nodes",
+        "lease/pool/ledger/mod.rs",
+        "mark_possible_implicit_leases",
+        "",
+        "tests::pools::a_node_that_returns",
+    ),
     # Faults and their reports.
     skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", FAULTY_NODE),
     Mutation(

@@ -21,7 +21,7 @@ pub struct ReplicationConfig {
     /// Rows from peers are accepted if their window starts at most this far in the future.
     pub max_clock_skew: Duration,
     /// How long rows are retained after their window ends, for late hits and frames. With the default of 10 s, nodes that
-    /// reconnect within that time learn the final total. Bounded mode needs at least [`crate::bounded::grace`].
+    /// reconnect within that time learn the final total. Bounded mode needs at least [`crate::bounded::row_retention`].
     pub grace: Duration,
     /// The minimum interval between urgent pushes once [`ReplicationConfig::bursts`] is used up. Rows that become urgent
     /// meanwhile share the next push. The default of 1 ms allows 1,000 pushes per second.
