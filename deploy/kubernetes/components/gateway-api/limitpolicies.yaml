@@ -44,9 +44,7 @@ spec:
                       burst:
                         description: 'Size of the token bucket: at most the tokens of 31 days. Values: 1 to 2,000,000,000 or dollars, such as `$0.05`, with `usage: cost`.'
                         x-kubernetes-preserve-unknown-fields: true
-                      by:
-                        description: 'Counter key; `all` uses one shared counter.'
-                        type: string
+                      by: {description: 'Counter key; `all` uses one shared counter.', type: string}
                       concurrent:
                         description: 'Requests, streams and WebSockets in flight per key. Not in bounded mode.'
                         maximum: 100000000
