@@ -52,6 +52,8 @@ UNIT_TESTED = {
     "WeirSnapshotFails",
     "WeirSnapshotUnreadable",
 }
+# This alert compares with an earlier hour, so it must not fire on a new Prometheus. alerts.test.yaml makes it fire.
+NEEDS_HISTORY = {"WeirDeniesMore"}
 # The clusters that are scraped, by the names of their namespaces.
 TROUBLED, HEALTHY = "troubled", "healthy"
 SERVICE = "weir-admin"
@@ -271,6 +273,8 @@ def panels() -> Iterator[tuple[str, str]]:
 def main() -> None:
     """Fails if an alert does not fire, or not for the troubled cluster alone, or if a panel stays empty."""
     names = set(re.findall(r"- alert: (\w+)", (root() / "deploy/prometheus/alerts.yaml").read_text())) - UNIT_TESTED
+    names -= NEEDS_HISTORY
+    premature: set[str] = set()
     stop = threading.Event()
     with (
         troubled_nodes() as (nodes, troubled),
@@ -288,6 +292,7 @@ def main() -> None:
                     raise RuntimeError("the requests have ended by themselves")
                 alerts = [alert["labels"] for alert in ask(address, "alerts")["alerts"]]
                 silent = silent - {labels["alertname"] for labels in alerts}
+                premature |= NEEDS_HISTORY & {labels["alertname"] for labels in alerts}
                 # Those of the last look: a healthy node may be slow for a moment.
                 mistaken = {labels["alertname"] for labels in alerts if labels.get("namespace") != TROUBLED}
                 empty = [panel for panel in empty if not ask(address, "query", query=panel[1])["result"]]
@@ -299,10 +304,12 @@ def main() -> None:
         print(f"{'silent' if name in silent else 'fires '}  {name}")
     for name in sorted(mistaken):
         print(f"wrong   {name}: of the healthy cluster, or of both")
+    for name in sorted(premature):
+        print(f"wrong   {name}: without history")
     for title, query in empty:
         print(f"empty   {title}: {query}")
-    failed = len(silent | mistaken) + len(empty)
-    print(f"{len(names) + len(list(panels())) - failed} passed, {failed} failed")
+    failed = len(silent | mistaken | premature) + len(empty)
+    print(f"{len(names | NEEDS_HISTORY) + len(list(panels())) - failed} passed, {failed} failed")
     if failed:
         raise SystemExit(1)
 
