@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use weir_config::Config;
 use weir_core::decide::Rules;
-use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, StatusRange};
+use weir_core::{Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, StatusRange};
 
 use crate::Error;
 
@@ -99,24 +99,21 @@ impl EnforceableRule {
 
     /// Hashes a key that the application has extracted.
     pub(crate) fn hash_key(&self, key: &str) -> Result<KeyHash, Error> {
-        match self.base_tier.rule.count_by {
-            CountBy::Ip => match key.parse() {
-                Ok(address) => Ok(self.hash_address_key(address)),
-                Err(_) => Err(Error::InvalidKey(self.name().to_owned())),
-            },
-            _ => Ok(self.hash_text_key(key)),
+        match self
+            .base_tier
+            .rule
+            .count_by
+            .identity(key.as_bytes(), self.ip_prefixes)
+        {
+            Some(identity) => Ok(self.hasher.hash(&identity)),
+            None => Err(Error::InvalidKey(self.name().to_owned())),
         }
     }
 
     /// Hashes the key of a rule that does not count by address.
     pub(crate) fn hash_text_key(&self, key: &str) -> KeyHash {
-        self.hasher.hash(&match self.base_tier.rule.count_by {
-            CountBy::Header(_) => Identity::Header(key.as_bytes()),
-            CountBy::Cookie(_) => Identity::Cookie(key.as_bytes()),
-            CountBy::Claim(_) => Identity::Claim(key),
-            CountBy::All => Identity::All,
-            _ => Identity::Consumer(key),
-        })
+        self.hash_key(key)
+            .expect("any text is valid for the supported keys other than `ip`")
     }
 
     pub(crate) fn hash_header_key(&self, value: &[u8]) -> KeyHash {

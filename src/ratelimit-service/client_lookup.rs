@@ -1,7 +1,5 @@
 //! Finds the identity and the counter key that a rule uses for a client's name.
 
-use std::net::IpAddr;
-
 use thiserror::Error;
 use weir_config::Config;
 use weir_config::request::path::{PathError, RequestPath};
@@ -139,26 +137,26 @@ pub(super) fn identity_from_key<'k>(
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,
 ) -> Result<Identity<'k>, RequestError> {
-    let name = || rule.name.clone();
-    let by = rule.count_by.to_string();
-    match (&rule.count_by, key) {
+    let count_by = &rule.count_by;
+    let missing = || RequestError::KeyMissing {
+        rule: rule.name.clone(),
+        by: count_by.to_string(),
+    };
+    match (count_by, key) {
         (CountBy::All, _) => Ok(Identity::All),
-        (CountBy::Ip, Some(key)) => {
-            let text = std::str::from_utf8(key).ok();
-            let address = text.and_then(|text| text.parse::<IpAddr>().ok());
-            let address = address.ok_or_else(|| RequestError::KeyNotIp(name()))?;
-            Ok(rule.prefixes(prefixes).identity(address))
+        (CountBy::Ip, Some(key)) => count_by
+            .identity(key, rule.prefixes(prefixes))
+            .ok_or_else(|| RequestError::KeyNotIp(rule.name.clone())),
+        (CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer, Some(key)) => {
+            count_by.identity(key, prefixes).ok_or_else(missing)
         }
-        (CountBy::Header(_), Some(key)) => Ok(Identity::Header(key)),
-        (CountBy::Cookie(_), Some(key)) => Ok(Identity::Cookie(key)),
-        (CountBy::Consumer, Some(key)) => match std::str::from_utf8(key) {
-            Ok(consumer) => Ok(Identity::Consumer(consumer)),
-            Err(_) => Err(RequestError::KeyMissing { rule: name(), by }),
-        },
         (CountBy::Ip | CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer | CountBy::Path, None) => {
-            Err(RequestError::KeyMissing { rule: name(), by })
+            Err(missing())
         }
-        _ => Err(RequestError::ProxyOnlyRule { rule: name(), by }),
+        _ => Err(RequestError::ProxyOnlyRule {
+            rule: rule.name.clone(),
+            by: count_by.to_string(),
+        }),
     }
 }
 

@@ -28,9 +28,9 @@ pub use key::{
 };
 pub use rule::{
     Algorithm, CompositeKey, CountBy, DenialResponse, ExclusiveRuleSetName, HeaderSettings, HeaderStyle,
-    Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, Price, PropertiesByRule,
-    RequestCostSources, Rule, RuleError, RuleIdHasher, RuleOptions, RuleProperties, RuleScope, Selector,
-    StatusRange, SyncFailurePolicy, TokenCost, WindowLimit, WindowLimits, has_non_client_key, is_model_match,
-    is_version_suffix, parent_rule_name,
+    Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, PartOrder, Price,
+    PropertiesByRule, RequestCostSources, Rule, RuleError, RuleIdHasher, RuleOptions, RuleProperties,
+    RuleScope, Selector, StatusRange, SyncFailurePolicy, TokenCost, WindowLimit, WindowLimits,
+    has_non_client_key, is_model_match, is_version_suffix, parent_rule_name,
 };
 pub use time::{Now, Period, UnixMillis, Window};

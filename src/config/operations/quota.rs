@@ -10,7 +10,7 @@ use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
 use weir_auth::{AuthConfig, CredentialSource};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_non_client_key, parent_rule_name};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, parent_rule_name};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
@@ -145,15 +145,12 @@ impl Config {
 
 /// Returns whether the key of `rule` is the same for all requests of a caller.
 fn is_keyed_by_caller(rule: &Rule) -> bool {
-    let is_of_request = |part: &CountBy| {
-        matches!(
-            part,
-            CountBy::Path | CountBy::Method | CountBy::Route | CountBy::Upstream | CountBy::Descriptor
-        )
-    };
-    !has_non_client_key(rule)
-        && !rule.count_by.key_parts().contains(&KeyPart::LlmModel)
-        && !rule.count_by.parts().iter().any(is_of_request)
+    rule.count_by.key_parts().iter().all(|part| match part {
+        KeyPart::CountBy(CountBy::Descriptor) | KeyPart::Capture(_) | KeyPart::Body(_) => false,
+        KeyPart::CountBy(_) | KeyPart::ConsumerGroup | KeyPart::ClientCert | KeyPart::LlmModel => {
+            part.names_client()
+        }
+    })
 }
 
 fn quota_rule(
@@ -162,9 +159,9 @@ fn quota_rule(
     mut scope: Vec<&RouteDestination<'_>>,
     quota: &RouteConfig,
 ) -> Result<QuotaRule, QuotaOmissionReason> {
-    let parts = rule.count_by.parts();
     let (mut needs_all_routes, mut has_client_chosen_key) = (false, false);
-    for part in parts {
+    for part in &rule.count_by.key_parts() {
+        let KeyPart::CountBy(part) = part else { continue };
         let authenticates = |to: &&RouteDestination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
             // Keep only the routes that set this header from verified data. The other routes would trust the client's value.
@@ -175,9 +172,9 @@ fn quota_rule(
             needs_all_routes |= scope.iter().any(|to| matches_on_key_part(to.route, part));
         }
     }
-    needs_all_routes &= !parts
+    needs_all_routes &= ![CountBy::Ip, CountBy::Consumer, CountBy::Credential]
         .iter()
-        .any(|part| matches!(part, CountBy::Ip | CountBy::Consumer | CountBy::Credential));
+        .any(|part| rule.count_by.has_part(part));
     let mut omission = None;
     scope.retain(|to| {
         let reason = omission_reason(to.route, quota);

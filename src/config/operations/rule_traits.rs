@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use weir_auth::{CredentialSource, TokenLocation};
-use weir_rules::{CountBy, PropertiesByRule, RuleProperties, parent_rule_name};
+use weir_rules::{CountBy, KeyPart, PropertiesByRule, RuleProperties, parent_rule_name};
 
 use crate::Config;
 use crate::model::rules::selector::RuleSelector;
@@ -25,6 +25,7 @@ impl Config {
         let credentials: HashSet<_> = auths
             .flat_map(|auth| &auth.from)
             .filter_map(count_by_for_credential)
+            .map(KeyPart::CountBy)
             .collect();
         let traits = rules.iter().filter_map(|rule| {
             let traits = RuleProperties {
@@ -32,7 +33,11 @@ impl Config {
                 report_period: rule.report_period,
                 uses_parent_counters: rule.uses_parent_counters,
                 replicates_client_tier: tracked.contains(parent_rule_name(rule)),
-                counts_by_credential: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),
+                counts_by_credential: rule
+                    .count_by
+                    .key_parts()
+                    .iter()
+                    .any(|part| credentials.contains(part)),
             };
             (traits != RuleProperties::default()).then(|| (rule.name.clone(), traits))
         });

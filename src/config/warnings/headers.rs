@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use http::HeaderName;
 use weir_auth::CONSUMER_HEADERS;
-use weir_rules::{CountBy, RuleScope};
+use weir_rules::{CountBy, KeyPart, RuleScope};
 
 use super::Warnings;
 use super::rules::{applies_to, indexed_rules};
@@ -35,8 +35,10 @@ pub(super) fn check_rules(config: &Config, warnings: &mut Warnings<'_>) {
         for (key, name) in rule_headers(rule) {
             sources.check_rule(&format!("rules[{index}].{key}"), name, &rule.scope, warnings);
         }
-        for part in rule.count_by.parts() {
-            let CountBy::Query(name) = part else { continue };
+        for part in &rule.count_by.key_parts() {
+            let KeyPart::CountBy(CountBy::Query(name)) = part else {
+                continue;
+            };
             let sets = |forward: &Forward| forward.query.set.iter().any(|(set, _)| **set == **name);
             let mut routes = config.routes.iter();
             if routes.any(|route| route.action.forwards().any(sets) && applies_to(&rule.scope, route)) {

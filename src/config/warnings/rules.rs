@@ -217,20 +217,13 @@ fn check_rate_limit_key<'c>(
     routes: impl Fn() -> Vec<&'c RouteConfig>,
     warnings: &mut Warnings<'_>,
 ) {
-    if rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup)
-        && routes().iter().all(|route| route.auth.is_none())
-    {
-        let problem =
-            "requests are counted by IP address instead of `group`, because no route in scope has `auth`";
-        warnings.add(key, problem, "set `auth`, or use `by: ip`");
-    }
-    for part in rule.count_by.parts() {
+    for part in &rule.count_by.key_parts() {
         match part {
-            CountBy::Claim(_) if !routes().into_iter().any(accepts_jwt) => {
+            KeyPart::CountBy(CountBy::Claim(_)) if !routes().into_iter().any(accepts_jwt) => {
                 let problem = format!("`{part}` is always missing, because no route in scope accepts JWTs");
                 warnings.add(key, problem, "add `jwt` to `auth.from`");
             }
-            CountBy::Consumer | CountBy::Credential if routes().iter().all(|route| route.auth.is_none()) => {
+            _ if part.needs_caller() && routes().iter().all(|route| route.auth.is_none()) => {
                 let problem = format!(
                     "requests are counted by IP address instead of `{part}`, because no route in scope has `auth`"
                 );

@@ -3,11 +3,8 @@
 use std::collections::{BTreeSet, HashMap};
 
 use weir_rules::{
-    CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIdHasher, RuleProperties, parent_rule_name,
+    CountBy, KeyPart, Period, PropertiesByRule, Rule, RuleId, RuleIdHasher, RuleProperties, parent_rule_name,
 };
-
-/// Parts of header and parameter names that suggest a credential.
-const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
 
 /// The per-client settings from which a rule table is built.
 #[derive(Clone, Default)]
@@ -93,14 +90,5 @@ pub fn tier_id(rule: &Rule) -> RuleId {
 
 /// Returns whether the values of `count_by` are likely to be credentials, judging by its name.
 pub(crate) fn looks_like_credential(count_by: &CountBy) -> bool {
-    let has_word = |name: &str| {
-        let name = name.to_ascii_lowercase();
-        CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
-    };
-    count_by.parts().iter().any(|part| match part {
-        CountBy::Cookie(_) => true,
-        CountBy::Header(name) => has_word(name.as_str()),
-        CountBy::Query(name) => has_word(name),
-        _ => false,
-    })
+    count_by.key_parts().iter().any(KeyPart::looks_like_credential)
 }

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use weir_client::http::{Client, Response, is_connection_refused};
-use weir_core::{CountBy, Period, UnixMillis};
+use weir_core::{CountBy, KeyPart, Period, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 
 use super::plan::ScheduledRequest;
@@ -146,8 +146,12 @@ impl LoadGenerator {
 /// Returns whether the clients of [`client_path_and_headers`] get separate limits under the key `count_by`.
 pub(crate) fn has_per_client_limits(count_by: &CountBy) -> bool {
     use weir_core::CountBy::{Cookie, Header, Ip, Path, Query};
-    let mut parts = count_by.parts().iter();
-    parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))
+    count_by.key_parts().iter().any(|part| {
+        matches!(
+            part,
+            KeyPart::CountBy(Ip | Header(_) | Cookie(_) | Query(_) | Path)
+        )
+    })
 }
 
 /// Returns the path and headers that identify `client` to a limit with the key `count_by`.
@@ -157,7 +161,8 @@ fn client_path_and_headers(client: u32, count_by: &CountBy) -> (String, HeaderMa
     let mut headers = HeaderMap::from_iter([(CLIENT_HEADER, value.clone())]);
     let (mut path, mut cookies) = ("/".to_owned(), Vec::new());
     let mut query = form_urlencoded::Serializer::new(String::new());
-    for part in count_by.parts() {
+    for part in &count_by.key_parts() {
+        let KeyPart::CountBy(part) = part else { continue };
         match part {
             CountBy::Header(header) => {
                 headers.insert(header, value.clone());

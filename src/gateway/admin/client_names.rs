@@ -9,7 +9,7 @@ use weir_config::request::path::RequestPath;
 use weir_config::{ClientAttributes, Config, RuleSelector};
 use weir_core::clients::{has_non_client_key, parent_rule_name};
 use weir_core::{
-    CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingKeyPolicy, Rule, Selector,
+    CountBy, Identity, IdentityHasher, KeyHash, KeyPart, MissingKeyPolicy, PartOrder, Rule, Selector,
 };
 
 /// The separator between the parts of a combined key in its name.
@@ -20,6 +20,7 @@ pub(crate) fn for_each_identity(
     config: &Config,
     rule: &Rule,
     name: &str,
+    order: PartOrder,
     mut visit: impl FnMut(&Identity<'_>),
 ) {
     if rule.count_by == CountBy::Descriptor {
@@ -31,8 +32,28 @@ pub(crate) fn for_each_identity(
         return;
     }
     let parts = rule.count_by.key_parts();
-    let texts = parts.iter().zip(name.splitn(parts.len(), KEY_PART_SEPARATOR));
-    let texts: Vec<_> = texts.map(|(part, text)| normalized(config, part, text)).collect();
+    // The limiter keeps its rule if a reload changes only the order of the parts.
+    let configured = config
+        .rule(&rule.name)
+        .map(|it| &it.count_by)
+        .filter(|it| **it == rule.count_by);
+    let texts = configured
+        .unwrap_or(&rule.count_by)
+        .split_name(name, order)
+        .unwrap_or_default();
+    let texts: Vec<_> = parts
+        .iter()
+        .zip(texts)
+        .map(|(part, text)| {
+            part.normalize(text, |path| {
+                let path = RequestPath::try_new(path, config.routing.escaped_slashes).ok()?;
+                Some(
+                    path.rate_limit_key(config.extensions.has_tolerant_upstreams)
+                        .into_owned(),
+                )
+            })
+        })
+        .collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {
         let candidates = text.as_ref().map(|text| candidates(config, rule, part, text));
@@ -51,67 +72,36 @@ pub(crate) fn for_each_identity(
     }
 }
 
-/// Normalizes `text` to the form in which requests are counted for `part`.
-fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
-    let slashes = config.routing.escaped_slashes;
-    Some(match part {
-        KeyPart::CountBy(CountBy::Path) => RequestPath::try_new(text, slashes)
-            .ok()?
-            .rate_limit_key(config.extensions.has_tolerant_upstreams)
-            .into_owned(),
-        KeyPart::CountBy(CountBy::Query(_)) => format!(
-            "q={}",
-            text.replace('%', "%25").replace('+', "%2B").replace('&', "%26")
-        ),
-        KeyPart::LlmModel => text.to_ascii_lowercase(),
-        _ => text.to_owned(),
-    })
-}
-
+/// Returns the identities that the normalized `text` can stand for, the most likely first.
 fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -> Vec<Identity<'a>> {
-    let without = |prefix: &str| text.strip_prefix(prefix).unwrap_or(text);
-    let is_query = matches!(part, KeyPart::CountBy(CountBy::Query(_)));
-    let address = parse_address(if is_query { without("q=") } else { text });
-    let by_address = address.map(|it| rule.prefixes(config.limits.ip_prefixes).identity(it));
-    let KeyPart::CountBy(part) = part else {
-        return add_fallback_address(rule, vec![Identity::Header(text.as_bytes())], by_address, true);
-    };
-    let primary = match part {
-        CountBy::Ip => return by_address.into_iter().collect(),
-        CountBy::Header(_) => vec![Identity::Header(text.as_bytes())],
-        CountBy::Cookie(_) => vec![Identity::Cookie(text.as_bytes())],
-        CountBy::Query(_) => Vec::from_iter(FormEncoded::parameter(text, "q").map(Identity::Query)),
-        CountBy::Path => vec![Identity::Path(text)],
-        CountBy::Method => vec![Identity::Method(text)],
-        CountBy::Route => vec![Identity::Route(without("route "))],
-        CountBy::Upstream => vec![Identity::Upstream(without("upstream "))],
-        CountBy::Consumer => vec![Identity::Consumer(without("consumer "))],
-        CountBy::Claim(_) => vec![Identity::Claim(text)],
-        CountBy::Credential => {
+    let prefixes = rule.prefixes(config.limits.ip_prefixes);
+    let address = parse_address(text).map(|it| prefixes.identity(it));
+    let mut identities = match part {
+        KeyPart::CountBy(CountBy::Ip) => Vec::from_iter(address),
+        KeyPart::CountBy(CountBy::Credential) => {
             let all = find_consumer(config, text).into_iter().flat_map(credentials);
             all.filter(|it| !text.contains(", credential ") || it.to_string() == text)
                 .collect()
         }
-        CountBy::All => vec![Identity::All],
-        CountBy::Combination(_) | CountBy::Descriptor => Vec::new(),
+        KeyPart::CountBy(CountBy::Route | CountBy::Upstream | CountBy::Consumer) => {
+            let name = text.strip_prefix(&format!("{part} ")).unwrap_or(text);
+            Vec::from_iter(part.identity(name.as_bytes(), prefixes))
+        }
+        _ => Vec::from_iter(part.identity(text.as_bytes(), prefixes)),
     };
-    let by_address = by_address.filter(|_| part.may_be_missing());
-    let is_likely = matches!(part, CountBy::Consumer | CountBy::Claim(_));
-    add_fallback_address(rule, primary, by_address, is_likely)
-}
-
-/// Adds the client's IP `address` to the `primary` identities, unless `rule` denies requests that lack its counter key. Such
-/// requests are counted by IP address. The address is placed first if `is_likely`, and last otherwise.
-fn add_fallback_address<'a>(
-    rule: &Rule,
-    mut primary: Vec<Identity<'a>>,
-    address: Option<Identity<'a>>,
-    is_likely: bool,
-) -> Vec<Identity<'a>> {
-    if let Some(address) = address.filter(|_| rule.missing != MissingKeyPolicy::Deny) {
-        primary.insert(if is_likely { 0 } else { primary.len() }, address);
+    // A request without a value is counted by its address.
+    if let Some(address) = address.filter(|_| part.may_be_missing() && rule.missing != MissingKeyPolicy::Deny)
+    {
+        let is_likely = matches!(
+            part,
+            KeyPart::CountBy(CountBy::Consumer | CountBy::Claim(_))
+                | KeyPart::ConsumerGroup
+                | KeyPart::ClientCert
+                | KeyPart::LlmModel
+        );
+        identities.insert(if is_likely { 0 } else { identities.len() }, address);
     }
-    primary
+    identities
 }
 
 /// Parses an IP address. Also accepts the network notation in which `weir limits top` shows client addresses.

@@ -12,7 +12,7 @@ use weir_core::clients::{
 };
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
-use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
+use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, PartOrder, Period, Rule, Window};
 use weir_ratelimit_service::{ClientLookup, ClientLookupError};
 
 use super::client_names;
@@ -25,13 +25,7 @@ const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
 #[async_trait]
 impl ClientAdmin for NodeParts {
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
-        let (config, mut keys) = (self.config.load(), Vec::new());
-        let hasher = IdentityHasher::new(config.identity_key());
-        client_names::for_each_identity(&config, rule, name, |identity| {
-            keys.push(hasher.hash(identity));
-            self.limiter.names().record(hasher.hash(identity), identity);
-        });
-        keys
+        self.keys_in_order(rule, name, self.part_order(rule, name))
     }
 
     fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
@@ -117,15 +111,52 @@ impl NodeParts {
         members.map(|(index, it)| (index, it.clone())).collect()
     }
 
-    fn key_for_client_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
-        let (clients, now, members) = (self.limiter.clients(), self.now(), self.rule_and_its_tiers(rule));
-        let is_known = |key: &KeyHash| {
-            let client = ClientId::new(family_id(rule), *key);
-            let has_override = |kind| clients.get(kind, client, now).is_some();
-            has_override(OverrideKind::Limits)
-                || has_override(OverrideKind::Ban)
-                || members.iter().any(|it| clients.has_usage(it.0, *key, now))
+    fn keys_in_order(&self, rule: &Rule, name: &str, order: PartOrder) -> Vec<KeyHash> {
+        let config = self.config.load();
+        let hasher = IdentityHasher::new(config.identity_key());
+        let mut keys = Vec::new();
+        client_names::for_each_identity(&config, rule, name, order, |identity| {
+            keys.push(hasher.hash(identity));
+            self.limiter.names().record(hasher.hash(identity), identity);
+        });
+        keys
+    }
+
+    /// Returns the order of the values in `name`. It is the order in which names are shown, unless only the configured order
+    /// is valid or names a known client.
+    fn part_order(&self, rule: &Rule, name: &str) -> PartOrder {
+        let rank = |order| {
+            self.keys_in_order(rule, name, order)
+                .iter()
+                .map(|key| self.is_known_client(rule, *key))
+                .max()
         };
+        if rule.count_by.key_parts().len() > 1 && rank(PartOrder::Configured) > rank(PartOrder::Sorted) {
+            PartOrder::Configured
+        } else {
+            PartOrder::Sorted
+        }
+    }
+
+    /// Returns whether this node has a count, a limit or a ban of `key`.
+    fn is_known_client(&self, rule: &Rule, key: KeyHash) -> bool {
+        let clients = self.limiter.clients();
+        let now = self.now();
+        let has_override = |kind| {
+            clients
+                .get(kind, ClientId::new(family_id(rule), key), now)
+                .is_some()
+        };
+        has_override(OverrideKind::Limits)
+            || has_override(OverrideKind::Ban)
+            || self
+                .rule_and_its_tiers(rule)
+                .iter()
+                .any(|it| clients.has_usage(it.0, key, now))
+    }
+
+    fn key_for_client_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
+        let is_known = |key: &KeyHash| self.is_known_client(rule, *key);
         let derived = self.candidate_keys(rule, name);
         let mut known: Vec<_> = derived.iter().copied().filter(is_known).collect();
         if known.is_empty() {
@@ -133,7 +164,7 @@ impl NodeParts {
             let named = self.limiter.names().keys(name);
             known = named.into_iter().filter(is_known).collect();
         }
-        let is_ambiguous = derived.len() > 1 && rule.count_by.parts().contains(&CountBy::Credential);
+        let is_ambiguous = derived.len() > 1 && rule.count_by.has_part(&CountBy::Credential);
         match (known.as_slice(), derived.first()) {
             ([key], _) => Ok(*key),
             ([], Some(key)) if !is_ambiguous => Ok(*key),

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use weir_core::decide::Limiter;
-use weir_core::{CountBy, KeyHash, Rule, UnixMillis};
+use weir_core::{CountBy, KeyHash, KeyPart, Rule, UnixMillis};
 
 /// The maximum number of bans logged per minute. A distributed attack can cause thousands of bans per second.
 const LINES_PER_MINUTE_MAX: u32 = 100;
@@ -23,10 +23,13 @@ impl BanLog {
     ) {
         let count = self.count_line_this_minute(now);
         if count <= LINES_PER_MINUTE_MAX {
-            // Headers, cookies and query parameters can be credentials.
-            let is_public = |part: &CountBy| matches!(part, CountBy::Ip | CountBy::Consumer);
-            let client = limiter.names().name(key);
-            let client = client.filter(|_| rule.count_by.parts().iter().all(is_public));
+            // Values that the client chooses can be credentials.
+            let is_public = rule.count_by.key_parts().iter().all(|part| match part {
+                KeyPart::CountBy(part) => matches!(part, CountBy::Ip | CountBy::Consumer),
+                KeyPart::ConsumerGroup | KeyPart::ClientCert | KeyPart::LlmModel => true,
+                KeyPart::Capture(_) | KeyPart::Body(_) => false,
+            });
+            let client = limiter.names().name(key).filter(|_| is_public);
             weir_telemetry::log::info!(rule = rule.name, client, %key, %until, "client banned");
         } else if count == LINES_PER_MINUTE_MAX + 1 {
             weir_telemetry::log::warn!(

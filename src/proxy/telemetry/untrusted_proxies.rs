@@ -77,7 +77,7 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
         || config.routes.iter().any(|it| it.terms.ip_restriction.is_some())
         || limits.rules.iter().any(|rule| {
             let lists = [&rule.rule.only, &rule.rule.exempt, &rule.rule.deny];
-            rule.count_by.parts().contains(&CountBy::Ip) || lists.iter().any(|clients| has_address(clients))
+            rule.count_by.has_part(&CountBy::Ip) || lists.iter().any(|clients| has_address(clients))
         })
 }
 

@@ -14,6 +14,13 @@ use std::iter::from_fn;
 pub struct FormEncoded<'a>(&'a [u8]);
 
 impl<'a> FormEncoded<'a> {
+    /// Wraps one encoded name or value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(encoded: &'a [u8]) -> Self {
+        Self(encoded)
+    }
+
     /// Returns the values of all parameters called `name` in `query`. A parameter without a value yields an empty one.
     pub fn parameters(query: &'a str, name: &'a str) -> impl Iterator<Item = Self> {
         let named = parse_parameters(query).filter(|(found, _)| found.bytes().eq(name.bytes()));

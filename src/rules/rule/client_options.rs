@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{CountBy, KeyPart, Rule};
+use super::Rule;
 use crate::time::Period;
 
 /// Additional properties of a rule for the limiter. The public [`Rule`] type has no fields for them.
@@ -32,17 +32,5 @@ pub fn parent_rule_name(rule: &Rule) -> &str {
 /// Returns whether the keys of `rule` identify a part of the service, such as a route, instead of a client.
 #[must_use]
 pub fn has_non_client_key(rule: &Rule) -> bool {
-    is_non_client_key(&rule.count_by)
-}
-
-fn is_non_client_key(count_by: &CountBy) -> bool {
-    match count_by {
-        CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
-        CountBy::Combination(combination) => combination.key_parts().iter().all(|part| match part {
-            KeyPart::CountBy(part) => is_non_client_key(part),
-            KeyPart::LlmModel => true,
-            KeyPart::ConsumerGroup | KeyPart::ClientCert => false,
-        }),
-        _ => false,
-    }
+    !rule.count_by.names_client()
 }

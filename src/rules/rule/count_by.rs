@@ -1,11 +1,13 @@
 //! The keys that requests are counted by.
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 use http::HeaderName;
 
 use super::error::RuleError;
+use super::key_part::KeyPart;
 
 /// The request attribute that a rule counts by.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -43,48 +45,39 @@ pub enum CountBy {
 /// A rate limit key that combines two to four parts. Also used for a single part that has no [`CountBy`] variant.
 ///
 /// The parts are sorted by their text form, so that the rule's ID does not depend on the configured order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Eq)]
 pub struct CompositeKey {
     all_parts: Box<[KeyPart]>,
-    count_by_parts: Box<[CountBy]>,
+    other_forms: Box<OtherForms>,
 }
 
-/// One part of a rate limit key.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum KeyPart {
-    /// A part that is a variant of [`CountBy`].
-    CountBy(CountBy),
-    /// A group of the consumer.
-    ConsumerGroup,
-    /// The name in the verified client certificate.
-    ClientCert,
-    /// The model in the body of an LLM request.
-    LlmModel,
+/// The forms of a key that requests do not read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct OtherForms {
+    configured: Vec<KeyPart>,
+    count_by_parts: Vec<CountBy>,
 }
 
-impl KeyPart {
-    /// The accepted forms that [`CountBy::FORMS`] does not list.
-    const EXTRA_CONFIG_NAMES: [&str; 3] = ["group", "client_cert", "model"];
-
-    fn parse(text: &str) -> Result<Self, RuleError> {
-        match text {
-            "group" => Ok(Self::ConsumerGroup),
-            "client_cert" => Ok(Self::ClientCert),
-            "model" => Ok(Self::LlmModel),
-            _ => CountBy::parse_single_part(text).map(Self::CountBy),
-        }
+/// Ignores the configured order.
+impl PartialEq for CompositeKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.all_parts == other.all_parts
     }
 }
 
-impl fmt::Display for KeyPart {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::CountBy(part) => part.fmt(f),
-            Self::ConsumerGroup => f.write_str("group"),
-            Self::ClientCert => f.write_str("client_cert"),
-            Self::LlmModel => f.write_str("model"),
-        }
+impl Hash for CompositeKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.all_parts.hash(state);
     }
+}
+
+/// The order of the values in the name of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartOrder {
+    /// The order in which keys are hashed and shown.
+    Sorted,
+    /// The order of the rule's `by`.
+    Configured,
 }
 
 impl CompositeKey {
@@ -94,7 +87,7 @@ impl CompositeKey {
     /// Returns the parts that are variants of [`CountBy`], in order.
     #[must_use]
     pub fn parts(&self) -> &[CountBy] {
-        &self.count_by_parts
+        &self.other_forms.count_by_parts
     }
 
     /// Returns all parts, in order.
@@ -104,7 +97,8 @@ impl CompositeKey {
         &self.all_parts
     }
 
-    fn try_new(mut parts: Vec<KeyPart>) -> Result<Self, RuleError> {
+    fn try_new(configured: Vec<KeyPart>) -> Result<Self, RuleError> {
+        let mut parts = configured.clone();
         parts.sort_by_cached_key(ToString::to_string);
         if parts.contains(&KeyPart::CountBy(CountBy::All)) {
             let problem = "`all` cannot be combined with other keys, because it counts all requests together";
@@ -120,10 +114,13 @@ impl CompositeKey {
         }
         let basic = parts.iter().filter_map(|part| match part {
             KeyPart::CountBy(part) => Some(part.clone()),
-            KeyPart::ConsumerGroup | KeyPart::ClientCert | KeyPart::LlmModel => None,
+            _ => None,
         });
         Ok(Self {
-            count_by_parts: basic.collect(),
+            other_forms: Box::new(OtherForms {
+                configured,
+                count_by_parts: basic.collect(),
+            }),
             all_parts: parts.into(),
         })
     }
@@ -149,13 +146,17 @@ impl CountBy {
     /// Returns the parts of a combination, or else this key as the only part.
     #[must_use]
     pub fn parts(&self) -> &[Self] {
+        self.variant_parts()
+    }
+
+    fn variant_parts(&self) -> &[Self] {
         match self {
             Self::Combination(combination) => combination.parts(),
             one => std::slice::from_ref(one),
         }
     }
 
-    /// Like [`CountBy::parts`], including `group`, `client_cert` and `model`.
+    /// Like [`CountBy::parts`], including the parts that are not variants of this type.
     #[doc(hidden)]
     #[must_use]
     pub fn key_parts(&self) -> Vec<KeyPart> {
@@ -165,24 +166,57 @@ impl CountBy {
         }
     }
 
+    /// Returns all parts, in the order in which they were written.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn configured_parts(&self) -> Vec<KeyPart> {
+        match self {
+            Self::Combination(combination) => combination.other_forms.configured.clone(),
+            one => one.key_parts(),
+        }
+    }
+
+    /// Returns whether `part` is this key or one of its parts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_part(&self, part: &Self) -> bool {
+        self.variant_parts().contains(part)
+    }
+
+    /// Returns the headers that are parts of this key.
+    #[doc(hidden)]
+    pub fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.variant_parts().iter().filter_map(|part| match part {
+            Self::Header(name) => Some(name),
+            _ => None,
+        })
+    }
+
+    /// Splits the `name` of a client, whose values are in `order`, into one value for each of [`CountBy::key_parts`]. Returns
+    /// `None` if it has too few.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split_name<'n>(&self, name: &'n str, order: PartOrder) -> Option<Vec<&'n str>> {
+        let written = match order {
+            PartOrder::Sorted => self.key_parts(),
+            PartOrder::Configured => self.configured_parts(),
+        };
+        self.key_parts()
+            .iter()
+            .map(|part| {
+                name.splitn(written.len(), " + ")
+                    .nth(written.iter().position(|it| it == part)?)
+            })
+            .collect()
+    }
+
     /// Returns whether a request can lack a value for this key.
     #[must_use]
     pub fn may_be_missing(&self) -> bool {
-        matches!(self, Self::Combination(it) if it.all_parts.len() > it.count_by_parts.len())
-            || self.parts().iter().any(|part| {
-                matches!(
-                    part,
-                    Self::Header(_)
-                        | Self::Cookie(_)
-                        | Self::Query(_)
-                        | Self::Consumer
-                        | Self::Credential
-                        | Self::Claim(_)
-                )
-            })
+        self.key_parts().iter().any(KeyPart::may_be_missing)
     }
 
-    fn parse_single_part(text: &str) -> Result<Self, RuleError> {
+    pub(super) fn parse_single_part(text: &str) -> Result<Self, RuleError> {
         let invalid_name =
             |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
         Ok(match text.split_once(':') {
@@ -214,7 +248,7 @@ impl CountBy {
 
 fn unknown_key_error(text: &str) -> RuleError {
     let similarity = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
-    let forms = [&CountBy::FORMS[..], &KeyPart::EXTRA_CONFIG_NAMES].concat();
+    let forms = [&CountBy::FORMS[..], &KeyPart::EXTRA_FORMS].concat();
     let candidates = forms.iter();
     let nearest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     let nearest = nearest.filter(|name| similarity(name) > 0.7);
@@ -256,7 +290,7 @@ impl FromStr for CountBy {
     type Err = RuleError;
     /// Parses one of [`CountBy::FORMS`], or several joined with `+` in any order.
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        let parts = text.split('+').map(KeyPart::parse);
+        let parts = text.split('+').map(KeyPart::from_str);
         let parts = parts.collect::<Result<Vec<_>, _>>()?;
         match parts.as_slice() {
             [KeyPart::CountBy(one)] => Ok(one.clone()),
@@ -285,6 +319,7 @@ mod tests {
             "claim:sub",
             "all",
             "model",
+            "body:user.email+capture:id",
             "consumer+model",
             "consumer+path",
             "cookie:a+header:a+ip+query:a",
@@ -301,6 +336,12 @@ mod tests {
             "cookie:a=b",
             "query:",
             "claim:",
+            "capture:",
+            "body:",
+            "body:a..b",
+            "body:a[b]",
+            "body:$.a",
+            "body:a=b",
             "IP",
             "",
             "header",
@@ -315,7 +356,16 @@ mod tests {
         let read = |text: &str| text.parse::<CountBy>();
         assert_eq!(read("path+header:X-A+consumer"), read("consumer+header:x-a+path"));
         assert_eq!(read("path+consumer").unwrap().to_string(), "consumer+path");
-        assert_eq!(read("path+consumer").unwrap().parts().len(), 2);
+        let key = read("path+consumer+ip").unwrap();
+        assert_eq!(
+            key.split_name("a + b + c", PartOrder::Sorted).unwrap(),
+            ["a", "b", "c"]
+        );
+        assert_eq!(
+            key.split_name("a + b + c", PartOrder::Configured).unwrap(),
+            ["b", "c", "a"]
+        );
+        assert_eq!(key.split_name("a + b", PartOrder::Sorted), None);
         for (text, expected) in [
             ("ip+ip", "duplicate key `ip`"),
             ("ip+all", "`all` cannot be combined"),

@@ -1,7 +1,7 @@
 //! Rules: the requests that are limited, their keys, and their limits.
 //!
 //! - `limit`, `limit_kind`: window limits, and the other kinds of limits.
-//! - `count_by`: the keys that requests are counted by.
+//! - `count_by`, `key_part`: the keys that requests are counted by, and their sources.
 //! - `selector`: the clients that a rule applies to.
 //! - `request_hits`, `token_cost`, `money`: the cost of a request.
 //! - `options`, `header_style`, `client_options`: further settings.
@@ -13,6 +13,7 @@ mod count_by;
 mod error;
 mod header_style;
 mod ids;
+mod key_part;
 mod limit;
 mod limit_kind;
 mod money;
@@ -28,10 +29,11 @@ use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
 pub use client_options::{PropertiesByRule, RuleProperties, has_non_client_key, parent_rule_name};
-pub use count_by::{CompositeKey, CountBy, KeyPart};
+pub use count_by::{CompositeKey, CountBy, PartOrder};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};
 pub use ids::RuleIdHasher;
+pub use key_part::KeyPart;
 pub use limit::{Hits, Limit, WindowLimit};
 pub use limit_kind::LimitKind;
 pub use money::MicroDollars;

@@ -113,7 +113,7 @@ impl FromStr for Selector {
     /// path is not normalized.
     fn from_str(text: &str) -> Result<Self, RuleError> {
         const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `consumer:NAME`, `group:NAME`, \
-             `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `header:NAME=VALUE` or `path:PATH`";
+             `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `body:FIELD=VALUE`, `header:NAME=VALUE` or `path:PATH`";
         let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
         let parsed = match text.split_once(':') {
             Some(("consumer", name)) => named(name).map(Self::Consumer),

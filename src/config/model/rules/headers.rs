@@ -1,15 +1,12 @@
 //! The request headers that rules read.
 
 use http::HeaderName;
-use weir_rules::{CountBy, Rule, Selector};
+use weir_rules::{Rule, Selector};
 
 /// Returns the headers that `rule` uses to select, count or charge requests, each with the setting that names it.
 #[doc(hidden)]
 pub fn rule_headers(rule: &Rule) -> impl Iterator<Item = (&'static str, &HeaderName)> {
-    let counted = rule.count_by.parts().iter().filter_map(|part| match part {
-        CountBy::Header(name) => Some(("by", name)),
-        _ => None,
-    });
+    let counted = rule.count_by.header_names().map(|name| ("by", name));
     let only_key = if rule.overrides.is_some() {
         "overrides"
     } else {

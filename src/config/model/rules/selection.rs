@@ -266,7 +266,7 @@ pub(crate) fn covers_scope_of(earlier: &RuleDefinition, later: &RuleDefinition) 
         (earlier, later) => earlier == later,
     };
     let may_pass = (earlier.missing == MissingKeyPolicy::Skip && earlier.count_by.may_be_missing())
-        || earlier.count_by.parts().contains(&CountBy::Upstream);
+        || earlier.count_by.has_part(&CountBy::Upstream);
     in_scope && !may_pass
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
     let ipv4_prefix = section.read_optional_spanned(&keys::IPV4_PREFIX_LEN);
     let ipv6_prefix = section.read_optional_spanned(&keys::IPV6_PREFIX_LEN);
     let missing = found.map_or(MissingKeyPolicy::Ip, |found| found.value);
-    let by_address = count_by.parts().contains(&CountBy::Ip);
+    let by_address = count_by.has_part(&CountBy::Ip);
     let may_be_address = by_address || (count_by.may_be_missing() && missing == MissingKeyPolicy::Ip);
     for prefix in [&ipv4_prefix, &ipv6_prefix].into_iter().flatten() {
         if !may_be_address {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use weir_auth::CredentialSource;
-use weir_rules::{CountBy, KeyPart, MissingKeyPolicy, RuleScope, Selector};
+use weir_rules::{KeyPart, MissingKeyPolicy, RuleScope, Selector};
 
 use super::positions::ParsedRule;
 use super::selectors::GlobalSelectors;
@@ -67,11 +67,8 @@ impl ReachabilityContext<'_> {
             let problem = "depends on the model, but no matching route reads it";
             report.error(&parsed.locations.rule, problem, "set `llm: on` on the route");
         }
-        let by_caller =
-            |part: &CountBy| matches!(part, CountBy::Consumer | CountBy::Credential | CountBy::Claim(_));
-        let by_group = rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup);
-        let needs_caller =
-            rule.missing != MissingKeyPolicy::Ip && (by_group || rule.count_by.parts().iter().any(by_caller));
+        let needs_caller = rule.missing != MissingKeyPolicy::Ip
+            && rule.count_by.key_parts().iter().any(KeyPart::needs_caller);
         if needs_caller && rule.overrides.is_none() && !self.has_route_with_auth(&rule.scope) {
             report.error(&parsed.locations.locate("by"), NO_AUTH_PROBLEM, NO_AUTH_REMEDY);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use weir_rules::{CountBy, LlmTokens, RuleScope};
+use weir_rules::{CountBy, KeyPart, LlmTokens, RuleScope};
 
 use crate::tests::Cluster;
 use crate::tests::ingress::nginx::{ingress_yaml, nginx_cluster_with};
@@ -38,9 +38,9 @@ fn counter_keys_per_route(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<
             }
             RuleScope::Everything => true,
         });
-        let key = |part: &CountBy| match part {
-            CountBy::Route => names.route_counter_key(&route.name).to_owned(),
-            CountBy::Upstream => names.upstream_counter_key(upstream).to_owned(),
+        let key = |part: &KeyPart| match part {
+            KeyPart::CountBy(CountBy::Route) => names.route_counter_key(&route.name).to_owned(),
+            KeyPart::CountBy(CountBy::Upstream) => names.upstream_counter_key(upstream).to_owned(),
             other => other.to_string(),
         };
         let rules = rules.filter(|rule| !rule.name.contains("unrelated"));
@@ -51,7 +51,7 @@ fn counter_keys_per_route(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<
                         "{} {}",
                         rule.name,
                         rule.count_by
-                            .parts()
+                            .key_parts()
                             .iter()
                             .map(key)
                             .collect::<Vec<_>>()

@@ -72,7 +72,7 @@ impl KeyExtractor {
             CountBy::All => Some(Identity::All),
             _ => None,
         };
-        let has = |part| rule.count_by.parts().contains(&part);
+        let has = |part| rule.count_by.has_part(&part);
         Self {
             route: has(CountBy::Route).then(|| route.into()),
             upstream: upstream.filter(|_| has(CountBy::Upstream)).map(Box::from),
@@ -86,7 +86,7 @@ impl KeyExtractor {
     }
 
     pub(super) fn counts_by_path(&self) -> bool {
-        self.count_by.parts().contains(&CountBy::Path)
+        self.count_by.has_part(&CountBy::Path)
     }
 
     /// Returns the key under which the request is counted.
@@ -142,8 +142,10 @@ impl KeyExtractor {
             KeyPart::ConsumerGroup => self.group_chooser.as_ref().and_then(|it| it.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
             KeyPart::LlmModel => subject.llm_model,
+            KeyPart::Capture(_) | KeyPart::Body(_) => None,
         };
-        Ok(Identity::Header(name.ok_or(KeyError::Missing)?.as_bytes()))
+        name.and_then(|name| part.identity(name.as_bytes(), self.ip_prefixes))
+            .ok_or(KeyError::Missing)
     }
 
     #[inline]

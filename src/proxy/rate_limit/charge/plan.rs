@@ -135,11 +135,8 @@ impl<'c> RuleIndex<'c> {
         // A rule may name a route twice.
         indexes.dedup();
         let counts = |(_, rule, _): &&IndexedRule| {
-            rule.count_by.parts().iter().all(|part| match part {
-                CountBy::Upstream => upstream.is_some(),
-                CountBy::Descriptor => false,
-                _ => true,
-            })
+            rule.count_by != CountBy::Descriptor
+                && (upstream.is_some() || !rule.count_by.has_part(&CountBy::Upstream))
         };
         let rules = indexes.into_iter().filter_map(|at| self.rules.get(at));
         rules.filter(counts).collect()
