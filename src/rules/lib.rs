@@ -28,7 +28,7 @@ pub use key::{
 };
 pub use rule::{
     Algorithm, CompositeKey, CountBy, DenialResponse, ExclusiveRuleSetName, HeaderSettings, HeaderStyle,
-    Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, PartOrder, Price,
+    Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, Networks, PartOrder, Price,
     PropertiesByRule, RequestCostSources, Rule, RuleError, RuleIdHasher, RuleOptions, RuleProperties,
     RuleScope, Selector, StatusRange, SyncFailurePolicy, TokenCost, WindowLimit, WindowLimits,
     has_non_client_key, is_model_match, is_version_suffix, parent_rule_name,

@@ -32,6 +32,6 @@ pub use reservation::Reservation;
 pub use resets::ResetError;
 pub use rules::active::Rules;
 pub use rules::amendment::Amendment;
-pub use rules::networks::Networks;
 pub(crate) use waiting::LeaseDemand;
 pub use waiting::{WaitHandle, WaitQueues, WaitingStats, WakeReason};
+pub use weir_rules::Networks;

@@ -3,6 +3,7 @@
 //! - `limit`, `limit_kind`: window limits, and the other kinds of limits.
 //! - `count_by`, `key_part`: the keys that requests are counted by, and their sources.
 //! - `selector`: the clients that a rule applies to.
+//! - `networks`: sets of IP networks.
 //! - `request_hits`, `token_cost`, `money`: the cost of a request.
 //! - `options`, `header_style`, `client_options`: further settings.
 //! - `ids`: the stable IDs of a rule's counters.
@@ -17,6 +18,7 @@ mod key_part;
 mod limit;
 mod limit_kind;
 mod money;
+mod networks;
 mod options;
 mod request_hits;
 mod selector;
@@ -37,6 +39,7 @@ pub use key_part::KeyPart;
 pub use limit::{Hits, Limit, WindowLimit};
 pub use limit_kind::LimitKind;
 pub use money::MicroDollars;
+pub use networks::Networks;
 pub use options::{Algorithm, DenialResponse, RuleOptions, SyncFailurePolicy};
 pub use request_hits::{RequestCostSources, StatusRange};
 pub use selector::Selector;

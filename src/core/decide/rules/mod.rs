@@ -4,11 +4,9 @@
 //! - `compiled`: their precomputed IDs, limits and header names.
 //! - `window`, `non_window`: one window of a rule; its bucket, concurrency limit, queue and ban.
 //! - `amendment`: runtime changes on top of the configuration.
-//! - `networks`: sets of IP networks.
 
 pub(super) mod active;
 pub(crate) mod amendment;
 pub(crate) mod compiled;
-pub(super) mod networks;
 pub(super) mod non_window;
 pub(crate) mod window;
