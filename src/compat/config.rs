@@ -98,6 +98,11 @@ released_struct! {
         /// The rules, with those of the rate limit service last.
         pub rules: Vec<Rule>,
     }
+    added {
+        exempt_files: Vec::new(),
+        deny_files: Vec::new(),
+        files: current::RuleFiles::default(),
+    }
 }
 
 impl<T> Convert<Arc<Vec<T>>> for Vec<T> {

@@ -59,7 +59,7 @@ pub use load::layer::Layer;
 pub use load::yaml_parser::{Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use model::config::Config;
 pub use model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
-pub use model::limits::{LimitsConfig, SNAPSHOT_WINDOW_MIN, SnapshotConfig, TableSizeOrigin};
+pub use model::limits::{LimitsConfig, RuleFiles, SNAPSHOT_WINDOW_MIN, SnapshotConfig, TableSizeOrigin};
 pub use model::listeners::{
     CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion,
     addresses_conflict,
@@ -110,6 +110,8 @@ pub use model::counter_names::CounterNames;
 #[doc(hidden)]
 pub use model::extensions::ExtraRouteAndConsumerSettings;
 #[doc(hidden)]
+pub use model::rules::address_file::AddressFile;
+#[doc(hidden)]
 pub use model::rules::definition::RuleDefinition;
 #[doc(hidden)]
 pub use model::rules::headers::{rule_headers, selector_headers};
@@ -120,5 +122,7 @@ pub use model::rules::selection::{
 };
 #[doc(hidden)]
 pub use model::rules::selector::RuleSelector;
+#[doc(hidden)]
+pub use model::rules::template::{Placeholder, ResponseTemplate, ResponseTemplates};
 #[doc(hidden)]
 pub use sections::routes::values::header_change_error;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_config::{Config, HostInfo, Layer, Origin, SecretSources};
+use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Origin, SecretSources};
 
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};
@@ -49,6 +49,27 @@ impl RateLimiter {
     pub fn local() -> Builder {
         Builder::new("local", Topology::Local)
     }
+}
+
+/// Reads a file that a gateway's rule names. Its content is part of the digest that nodes compare.
+fn read_rule_file(path: &std::path::Path, bytes_max: usize) -> Result<String, ConfigErrors> {
+    let problem = match weir_node::secrets::read_file(path, bytes_max + 1) {
+        Ok(bytes) if bytes.len() <= bytes_max => return Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Ok(_) => format!("the file is larger than {bytes_max} bytes"),
+        Err(cause) => format!("failed to read the file: {cause}"),
+    };
+    let origin = Origin::File {
+        file: path.to_string_lossy().into(),
+        line: 0,
+        column: 0,
+    };
+    Err(ConfigError {
+        origin,
+        key: String::new(),
+        problem,
+        remedy: String::new(),
+    }
+    .into())
 }
 
 impl Builder {
@@ -203,6 +224,7 @@ impl Builder {
         // An application that shares the gateway's file does not need the gateway's other secrets.
         let is_unused = |key: &str| !USED_SECTIONS.iter().any(|used| key.starts_with(used));
         layer.expand_secrets(&["Builder::config"], sources, is_unused);
+        layer.load_rule_files(read_rule_file)?;
         Ok(Config::resolve(layer, &surroundings)?)
     }
 

@@ -141,12 +141,27 @@ fn check_rule_supported(rule: &Rule, config: &Config) -> Result<(), String> {
     let configured = config.rule(&rule.name);
     let has_selectors = configured.is_some_and(|it| it.selectors().next().is_some());
     let settings = [
-        ("`limits.deny`", !config.limits.deny.is_empty()),
-        ("`limits.exempt`", !config.limits.exempt.is_empty()),
+        (
+            "`limits.deny`",
+            !config.limits.deny.is_empty() || !config.limits.deny_files.is_empty(),
+        ),
+        (
+            "`limits.exempt`",
+            !config.limits.exempt.is_empty() || !config.limits.exempt_files.is_empty(),
+        ),
         ("`one_of`", rule.one_of.is_some()),
         ("`for`", !rule.only.is_empty()),
         ("`deny`", !rule.deny.is_empty()),
         ("`exempt`", !rule.exempt.is_empty()),
+        (
+            "`addresses:`",
+            configured.is_some_and(|it| {
+                it.selectors()
+                    .any(|one| matches!(one, weir_config::RuleSelector::Addresses(_)))
+            }),
+        ),
+        ("`matches`", configured.is_some_and(|it| !it.matches.is_empty())),
+        ("templates", configured.is_some_and(|it| it.templates.is_some())),
         ("`shadow`", rule.options.shadow),
         ("`hits.usage`", counts_usage),
         ("claim and certificate selectors", has_selectors),

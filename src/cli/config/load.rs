@@ -11,7 +11,7 @@ use weir_kong::{ConversionSummary, SyncPolicyMapping};
 use weir_ratelimit_service::standalone::Environment;
 
 use super::kong::read_kong;
-use super::text_file::{file_error, file_origin, read_text};
+use super::text_file::{file_error, file_origin, read_text, read_text_lenient};
 use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN_ADDRESS, UNSUPPORTED_FLAGS};
 use crate::args::{RatelimitArgs, RunArgs};
@@ -95,6 +95,7 @@ impl RunArgs {
         }
         let own_files = Vec::from_iter(own_files.iter().map(String::as_str));
         upper.expand_secrets(&own_files, crate::environment::SECRET_SOURCES, is_unused);
+        upper.load_rule_files(|path, bytes_max| Ok(read_text_lenient(path, bytes_max)?.1))?;
         Ok(LoadedConfig {
             config: Config::resolve(&upper, &host_info())?,
             layer: upper,

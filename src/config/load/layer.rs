@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
+use crate::model::limits::RuleFiles;
 use crate::schema::setting::IfAbsent;
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
@@ -19,6 +20,7 @@ pub struct Layer {
     pub(crate) warnings: Vec<ConfigError>,
     /// The files that secrets were read from.
     pub(crate) secret_files: Vec<PathBuf>,
+    pub(crate) rule_files: RuleFiles,
 }
 
 impl Default for Layer {
@@ -51,6 +53,7 @@ impl Layer {
             errors: Vec::new(),
             warnings: Vec::new(),
             secret_files: Vec::new(),
+            rule_files: RuleFiles::default(),
         }
     }
 
@@ -182,6 +185,8 @@ impl Layer {
         self.errors.append(&mut lower.errors);
         self.warnings.append(&mut lower.warnings);
         self.secret_files.append(&mut lower.secret_files);
+        self.rule_files.addresses.append(&mut lower.rule_files.addresses);
+        self.rule_files.templates.append(&mut lower.rule_files.templates);
         Self {
             root: self.root.merge_over(lower.root),
             ..self

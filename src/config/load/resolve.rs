@@ -23,14 +23,15 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     let report = ErrorCollector::default();
     let mut root = Section::open(&layer.root, KeyPath::default(), &report);
     let node_id = node_id::read(&mut root, surroundings, &report);
-    let mut names = NameRegistry::default();
+    let mut names = NameRegistry::new(layer.rule_files.clone());
     let (listen, forward_auth) = listeners::read(&mut root, &mut names.listener_locations, &report);
     names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
     let admin = admin::read(&mut root, &listen, &report);
     let cluster = cluster::read(&mut root, surroundings, &report);
     let sync = sync::read(&mut root);
     let bounded = bounded::read(&mut root, &cluster, &sync, &report);
-    let (mut limits, global_selectors, table_size_origin) = limits::read(&mut root, &report);
+    let (mut limits, global_selectors, table_size_origin) =
+        limits::read(&mut root, &layer.rule_files, &report);
     let addresses = listen.iter().map(|found| found.value.address).collect();
     let used_addresses = [("the proxy", addresses), ("the admin API", vec![admin.listen])];
     let ratelimit = ratelimit::read(&mut root, &used_addresses, (sync.mode, &bounded), &report);

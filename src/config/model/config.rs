@@ -83,8 +83,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the files that each reload reads, other than the configuration file: upstream TLS files, the consumers file and
-    /// secret files.
+    /// Returns the files that each reload reads, other than the configuration file: upstream TLS files, the consumers file,
+    /// secret files and the files of rules.
     #[must_use]
     pub fn files_read_at_reload(&self) -> Vec<PathBuf> {
         let sections = self.upstreams.iter().map(|upstream| &upstream.tls);
@@ -95,6 +95,8 @@ impl Config {
             .filter(|file| matches!(PemSource::from(*file), PemSource::File(_)))
             .map(Path::to_owned)
             .chain(self.secret_files.iter().cloned())
+            .chain(self.limits.files.addresses.keys().map(PathBuf::from))
+            .chain(self.limits.files.templates.keys().map(PathBuf::from))
             .collect()
     }
 

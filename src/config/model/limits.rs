@@ -1,12 +1,16 @@
 //! The rules, and the settings that all of them share.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir_rules::{HeaderSettings, IpPrefixes, OverflowPolicy, Selector};
+use weir_rules::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, Selector};
 
+use crate::model::rules::address_file::AddressFile;
 use crate::model::rules::definition::RuleDefinition;
+use crate::model::rules::selector::RuleSelector;
 use crate::text::format::text;
 
 /// The rate limit rules, and the settings that they share.
@@ -26,10 +30,39 @@ pub struct LimitsConfig {
     pub exempt: Vec<Selector>,
     /// The clients that are rejected on all routes.
     pub deny: Vec<Selector>,
+    /// The `addresses:` selectors of `limits.exempt`.
+    pub exempt_files: Vec<RuleSelector>,
+    /// The `addresses:` selectors of `limits.deny`.
+    pub deny_files: Vec<RuleSelector>,
+    /// The contents of all files that these lists and the rules name.
+    pub files: RuleFiles,
     /// The snapshot that stores the counts of long windows on disk, if enabled.
     pub snapshot: Option<SnapshotConfig>,
     /// The rules, with those of the rate limit service last.
     pub rules: Vec<RuleDefinition>,
+}
+
+/// The contents of the files that rules name, by path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RuleFiles {
+    /// The files of `addresses:` selectors.
+    pub addresses: BTreeMap<String, Arc<AddressFile>>,
+    pub(crate) templates: BTreeMap<String, Arc<str>>,
+}
+
+impl LimitsConfig {
+    /// Returns the complete lists `limits.exempt` and `limits.deny`, as a rule without limits.
+    #[must_use]
+    pub fn global_lists(&self) -> RuleDefinition {
+        let mut lists = RuleDefinition::from(Rule {
+            exempt: self.exempt.clone(),
+            deny: self.deny.clone(),
+            ..Rule::new("", [])
+        });
+        lists.exempt_selectors.extend_from_slice(&self.exempt_files);
+        lists.deny_selectors.extend_from_slice(&self.deny_files);
+        lists
+    }
 }
 
 /// The shortest window that snapshots store. A shorter window would be over, or nearly over, by the time a cluster has

@@ -45,6 +45,22 @@ impl Config {
             &deny,
         ];
         parts.extend(rules.iter().map(String::as_str));
+        let exempt_files = self
+            .limits
+            .exempt_files
+            .iter()
+            .map(|file| format!("exempt {file}"));
+        let files: Vec<_> = exempt_files
+            .chain(self.limits.deny_files.iter().map(|file| format!("deny {file}")))
+            .collect();
+        parts.extend(files.iter().map(String::as_str));
+        parts.extend(
+            self.limits
+                .files
+                .addresses
+                .values()
+                .map(|file| file.digest.as_str()),
+        );
         encode_hex(&hash_parts(&parts)[..8]) + &encode_hex(&hash_parts(&["weir identity digest", &key])[..4])
     }
 }

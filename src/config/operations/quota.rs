@@ -186,7 +186,7 @@ fn quota_rule(
     }
     // Prefer the routes that verify the most attributes of the caller, because those attributes determine the caller's tier.
     scope.sort_by_cached_key(|to| {
-        let read = family.iter().flat_map(|rule| rule_headers(rule));
+        let read = family.iter().flat_map(rule_headers);
         let unknown = read.filter(|(_, name)| !to.verified_headers.contains(name));
         (unknown.count(), to.route.auth.is_none())
     });

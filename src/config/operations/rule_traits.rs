@@ -18,7 +18,11 @@ impl Config {
         // unnecessary, because the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
             rule.overrides.is_some()
-                && (rule.uses_parent_counters || rule.only.iter().any(RuleSelector::is_extended))
+                && (rule.uses_parent_counters
+                    || rule
+                        .only
+                        .iter()
+                        .any(|it| it.is_extended() && !matches!(it, RuleSelector::Addresses(_))))
         });
         let tracked: HashSet<_> = tiers.map(|tier| parent_rule_name(tier)).collect();
         let auths = self.routes.iter().flat_map(|route| &route.auth);

@@ -88,8 +88,8 @@ impl Config {
         // Validate local mode like gossip mode. A running cluster may be switched to local mode even with rules that a file
         // with `mode: local` would reject.
         let mode = mode.max(SyncMode::Gossip);
-        let mut names = NameRegistry::default();
-        rule::read(section, &mut names, (mode, &self.bounded), &report);
+        let mut names = NameRegistry::new(self.limits.files.clone());
+        rule::read(section, &mut names, (mode, &self.bounded), self.routing, &report);
         if let Some(errors) = report.into_errors() {
             let described = errors.as_slice().iter().map(|error| {
                 let remedy = if error.remedy.is_empty() { "" } else { "; " };

@@ -281,7 +281,7 @@ pub(crate) static COUNT_BY: TextFormat = format("`header:NAME`, `cookie:NAME`, `
     .examples(&["header:x-api-key", "claim:sub", "consumer+path"])
     .invalid_examples(&["header:", "ip+", "heather:x"]);
 
-pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
+pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `addresses:FILE`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(addresses|consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
     .examples(&[
         "192.0.2.7",
         "10.0.0.0/8",
@@ -393,6 +393,9 @@ pub(crate) static HEADER_VALUE: TextFormat = format("printable ASCII", "^([!-~](
 pub(crate) static REDACTED_VALUE: TextFormat = format("string", "")
     .examples(&["beta", "1"])
     .redaction(Redaction::All);
+
+pub(crate) static RESPONSE_TEMPLATE: TextFormat =
+    format("[template](limits.md#templates)", "").examples(&["wait {reset}s", "1"]);
 
 /// The name of a header or query parameter.
 pub(crate) static HEADER_OR_QUERY_NAME: TextFormat =

@@ -13,8 +13,18 @@ use crate::tree::{MapEntry, Node, Value};
 pub(crate) const LIST_ITEMS_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
-const TYPED_VALUE_PREFIXES: [&str; 10] = [
-    "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
+const TYPED_VALUE_PREFIXES: [&str; 11] = [
+    "addresses",
+    "claim",
+    "consumer",
+    "cookie",
+    "group",
+    "hash",
+    "header",
+    "model",
+    "path",
+    "query",
+    "sha256",
 ];
 
 /// A parsed value with its location in the input.

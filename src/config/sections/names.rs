@@ -7,6 +7,7 @@ use weir_rules::Selector;
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::extensions::ExtraRouteAndConsumerSettings;
+use crate::model::limits::RuleFiles;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::text::scalars::parse_name;
 
@@ -17,6 +18,7 @@ const SUGGESTIONS_MAX: usize = 100;
 /// The names that a configuration defines, and the references to them.
 #[derive(Default)]
 pub(crate) struct NameRegistry {
+    pub(crate) files: RuleFiles,
     pub(crate) extensions: ExtraRouteAndConsumerSettings,
     pub(crate) listener_locations: HashMap<String, Location>,
     /// Whether all listeners have `forward_auth`, so that no upstream is needed.
@@ -35,6 +37,13 @@ pub(crate) struct NameRegistry {
 }
 
 impl NameRegistry {
+    pub(crate) fn new(files: RuleFiles) -> Self {
+        Self {
+            files,
+            ..Self::default()
+        }
+    }
+
     /// Records the consumers and groups that `selectors` refer to.
     pub(crate) fn add_selector_refs<'w>(&mut self, selectors: impl Iterator<Item = &'w Spanned<Selector>>) {
         for found in selectors {

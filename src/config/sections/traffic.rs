@@ -103,7 +103,7 @@ pub(crate) fn read(
     }
     let rules: Vec<_> = root
         .sections_up_to("rules", maxima::RULES_MAX)
-        .flat_map(|section| rule::read(section, &mut names, modes, report))
+        .flat_map(|section| rule::read(section, &mut names, modes, routing, report))
         .collect();
     names.add_selector_refs(global.exempt.iter().chain(&global.deny));
     let has_check_api = root.is_section("ratelimit");

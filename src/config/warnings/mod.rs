@@ -6,6 +6,7 @@
 //! - `paths`: pattern syntax in literal paths.
 //! - `connections`: TLS passthrough and session cookies.
 //! - `rules`: rules that count other requests than they appear to.
+//! - `templates`: misspelled and ineffective placeholders.
 //! - `llm`: rules that miss some LLM requests.
 //! - `forward_auth`: settings that forward auth cannot apply.
 //! - `authentication`: ineffective credential checks.
@@ -31,6 +32,7 @@ mod precedence;
 mod routes;
 mod rules;
 mod spellings;
+mod templates;
 mod unused;
 
 use weir_rules::UnixMillis;
@@ -54,6 +56,7 @@ impl Config {
         routes::check(self, &mut warnings);
         connections::check(self, &mut warnings);
         rules::check(self, &mut warnings);
+        templates::check(self, &mut warnings);
         llm::check(self, &mut warnings);
         forward_auth::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
@@ -120,8 +123,14 @@ impl Config {
     pub fn selector_lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
         let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();
         let lists = [
-            ("limits.deny", self.limits.deny.is_empty()),
-            ("limits.exempt", self.limits.exempt.is_empty()),
+            (
+                "limits.deny",
+                self.limits.deny.is_empty() && self.limits.deny_files.is_empty(),
+            ),
+            (
+                "limits.exempt",
+                self.limits.exempt.is_empty() && self.limits.exempt_files.is_empty(),
+            ),
         ];
         lists
             .into_iter()

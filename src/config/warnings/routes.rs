@@ -51,7 +51,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
+pub(super) fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
             if let Some(syntax) = describe_pattern_syntax(path) {

@@ -29,6 +29,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_leases_enabled(config, warnings);
     check_quota_routes(config, warnings);
     for (index, rule) in indexed_rules(config) {
+        check_matches(config, rule, index, warnings);
         let rule = &rule.rule;
         let routes = || routes_of_rule(config, rule);
         let only_key = if rule.overrides.is_some() {
@@ -125,6 +126,43 @@ fn check_quota_routes(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
+fn check_matches(config: &Config, rule: &RuleDefinition, index: usize, warnings: &mut Warnings<'_>) {
+    if rule.matches.is_empty() {
+        return;
+    }
+    let (name, effect) = match rule.overrides {
+        Some(_) => ("overrides", "uses this plan only if the caller names it"),
+        None => ("matches", "counts every call that names this rule"),
+    };
+    let key = format!("rules[{index}].{name}");
+    if config.ratelimit.listen.is_some() {
+        warnings.add(
+            &key,
+            format!("`matches` does not apply to `/v1/check`, which {effect}"),
+            "test the conditions in its caller",
+        );
+    }
+    let routes = routes_of_rule(config, rule);
+    for one in &rule.matches {
+        super::routes::check_match(one, &key, warnings);
+        let mut routed = routes.iter().flat_map(|route| &route.matches);
+        if !routes.is_empty() && !routed.any(|other| may_overlap(&one.path, &other.path)) {
+            warnings.add(
+                &key,
+                "no route in scope serves a path of `matches`",
+                "use the path that clients request, before any rewrite",
+            );
+        }
+    }
+}
+
+fn may_overlap(one: &PathMatch, other: &PathMatch) -> bool {
+    let [one, other] = [one, other].map(PathMatch::literal_start);
+    one.bytes()
+        .zip(other.bytes())
+        .all(|(a, b)| a.eq_ignore_ascii_case(&b))
+}
+
 fn check_bucket_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
     let rates = rule.windows.iter();
     let mut rates = rates.filter(|limit| matches!(limit.kind(), LimitKind::Bucket { .. }));
@@ -180,7 +218,7 @@ fn check_selectors<'c>(
             warnings.add(
                 key,
                 problem,
-                "give the exact value, or match the header with a route's `regex`",
+                "give the exact value, or use a `regex` in the rule's `matches`",
             );
         }
         let Selector::Path(path) = selector else { continue };
@@ -190,7 +228,7 @@ fn check_selectors<'c>(
             warnings.add(
                 key,
                 problem,
-                "define a route for these paths, and name it in the rule's `route`",
+                "use `path_prefix` or `path_regex` in the rule's `matches`",
             );
         } else if !routes().iter().any(|route| may_match_path(route, path)) {
             let problem = format!("no route in scope matches `path:{}`", sanitize_for_message(path));

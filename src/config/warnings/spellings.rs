@@ -23,7 +23,10 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     {
         return;
     }
-    if let Some(bypass) = route_bypass(config).or_else(|| selector_bypass(config)) {
+    if let Some(bypass) = route_bypass(config)
+        .or_else(|| selector_bypass(config))
+        .or_else(|| match_bypass(config))
+    {
         warnings.add(
             "routing.tolerant_upstreams",
             format!(
@@ -83,6 +86,34 @@ fn selector_bypass(config: &Config) -> Option<String> {
             matches
                 .any(|one| one.path.accepts(&toggled))
                 .then(|| format!("`{shown}` avoids `path:{path}`"))
+        })
+}
+
+fn match_bypass(config: &Config) -> Option<String> {
+    let rules = config.limits.rules.iter().filter(|rule| !rule.options.shadow);
+    let samples = rules.flat_map(|rule| {
+        rule.matches
+            .iter()
+            .flat_map(other_spellings)
+            .map(move |sample| (rule, sample))
+    });
+    samples
+        .take(COMPARISONS_MAX / (1 + config.routes.len()))
+        .find_map(|(rule, (method, path))| {
+            let accepts = |one: &RouteMatch| one.accepts_method(method) && one.path.accepts(&path);
+            let mut routes = config
+                .routes
+                .iter()
+                .filter(|route| reaches_upstream_of(config, route, route));
+            (!rule.matches.iter().any(accepts) && routes.any(|route| route.matches.iter().any(accepts))).then(
+                || {
+                    format!(
+                        "`{method} {}` avoids the `matches` of rule `{}`",
+                        sanitize_for_message(&path),
+                        rule.name
+                    )
+                },
+            )
         })
 }
 

@@ -116,8 +116,9 @@ impl<'c> RequestReport<'c> {
     /// Returns whether the route or the rate limits may inspect any response header.
     pub(super) fn needs_response_headers(&self) -> bool {
         let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
-        let limits_need_headers =
-            self.limits.needs_response_headers() || self.destination.is_some_and(hides_cost);
+        let limits_need_headers = self.limits.needs_response_headers()
+            || self.destination.is_some_and(hides_cost)
+            || self.context().shared().templates.is_some();
         limits_need_headers || self.route.is_some_and(RouteState::needs_response_headers)
     }
 

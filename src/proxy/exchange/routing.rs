@@ -14,7 +14,7 @@ use super::response::reply::LocalReply;
 use crate::local_reply::Rejection;
 use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::forwarded::client_scheme;
-use crate::rate_limit::charge::RequestAttrs;
+use crate::rate_limit::charge::{MatchTarget, RequestAttrs};
 use crate::route::{
     ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RouteOutcome, RouteState,
     may_keep_dot_segments,
@@ -131,6 +131,8 @@ impl<'c> RoutedRequest<'_, 'c> {
             caller: None,
             llm_model: None,
             certificate: &context.connection.peer().certificate,
+            scheme: self.scheme,
+            target: MatchTarget::Literal,
             method: request.method(),
             headers: request.headers(),
             host,

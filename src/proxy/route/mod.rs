@@ -16,7 +16,7 @@ mod action;
 mod destination;
 mod direct_response;
 mod llm;
-mod matching;
+pub(crate) mod matching;
 mod path;
 pub(crate) mod policy;
 mod rewrite;

@@ -176,6 +176,10 @@ impl RouteState {
         policies.is_none_or(|it| it.admits_user_agent(headers))
     }
 
+    pub(crate) fn has_cors(&self) -> bool {
+        self.policies.as_ref().is_some_and(|it| it.has_cors())
+    }
+
     /// Returns the route's size limit for a request body, in bytes.
     pub(crate) fn body_bytes_max(&self) -> Option<u64> {
         self.policies.as_ref()?.body_bytes_max()

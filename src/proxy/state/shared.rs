@@ -17,6 +17,7 @@ use super::connection_limit::ClientConnectionLimit;
 use super::jwks::JwksSignals;
 use crate::rate_limit::charge::{ChargePlan, RuleIndex};
 use crate::rate_limit::metering::MeteredRules;
+use crate::rate_limit::templates::TemplatedRules;
 use crate::route::policy::authentication::{RouteAuth, query_credential_sources};
 use crate::route::{
     Destination, LlmRoute, MatchInput, MatchedRoute, PathIndex, RouteState, RouteTable, Router,
@@ -46,6 +47,7 @@ pub struct ProxyShared {
     pub(crate) uses_client_address: bool,
     pub(crate) upstreams: Arc<Upstreams>,
     pub(crate) header_names: Arc<HeaderNames>,
+    pub(crate) templates: Option<Box<TemplatedRules>>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
     /// The query parameters that carry credentials.
     pub(crate) query_credential_sources: Box<[CredentialSource]>,
@@ -172,6 +174,7 @@ impl ProxyShared {
             has_auth: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
             header_names: limiter.header_names(),
+            templates: TemplatedRules::new(&config, &rules),
             rules,
             config,
             process,

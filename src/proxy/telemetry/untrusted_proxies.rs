@@ -74,6 +74,7 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
     !config.downstream.forward_auth_listeners.is_empty()
         || has_address(&limits.exempt)
         || has_address(&limits.deny)
+        || !limits.files.addresses.is_empty()
         || config.routes.iter().any(|it| it.terms.ip_restriction.is_some())
         || limits.rules.iter().any(|rule| {
             let lists = [&rule.rule.only, &rule.rule.exempt, &rule.rule.deny];

@@ -7,10 +7,11 @@ use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::Arc;
 
 use http::HeaderName;
 use weir_config::{
-    Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule,
+    AddressFile, Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule,
     for_each_applicable_rule,
 };
 use weir_core::decide::{Networks, Rules};
@@ -67,11 +68,16 @@ pub(crate) struct Tier {
     tier_selectors: SelectorList,
     exempt_selectors: SelectorList,
     deny_selectors: SelectorList,
+    /// Whether the rule has `matches`, which a check cannot evaluate.
+    has_rule_matches: bool,
+    has_tier_matches: bool,
 }
 
 struct SelectorList {
     setting_name: &'static str,
     networks: Option<Networks>,
+    /// Empty if `networks` is `None`.
+    address_files: Vec<Arc<AddressFile>>,
     values_by_attribute: Vec<(SelectorAttribute, HashSet<Vec<u8>>)>,
 }
 
@@ -108,14 +114,14 @@ impl RuleMatcher {
                 by_name.insert(rule.name.clone(), (at, alternatives));
             }
         }
-        let global = Rule {
-            exempt: config.limits.exempt.clone(),
-            deny: config.limits.deny.clone(),
-            ..Rule::new("", [])
-        };
         let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
         Self {
-            global_exempt_and_deny: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
+            global_exempt_and_deny: Tier::new(
+                &config.limits.global_lists(),
+                0,
+                prefixes,
+                ["limits.exempt", "limits.deny"],
+            ),
             catch_all_tier: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
             tiers,
             tier_indices_by_name: by_name,
@@ -169,7 +175,15 @@ impl RuleMatcher {
             if tier.parent_rule != named.parent_rule && !covers_scope(&tier.scope, &named.scope) {
                 return RuleMatch::NotSelected;
             }
-            match lists(tier) {
+            let found = lists(tier);
+            let has_tier_matches = tier.has_tier_matches && tiers.len() > 1;
+            if (tier.has_rule_matches || has_tier_matches) && found != RuleMatch::NotSelected {
+                attrs.unevaluated_list.set(Some(("matches", "the request")));
+                if has_tier_matches || tier.parent_rule != named.parent_rule {
+                    return RuleMatch::NotSelected;
+                }
+            }
+            match found {
                 RuleMatch::Applies if tier.key_settings != named.key_settings => {
                     let unevaluated = ("one_of", "the key of the other rule");
                     attrs.unevaluated_list.set(Some(unevaluated));
@@ -189,7 +203,10 @@ impl RuleMatcher {
     fn is_match(&self, list: &SelectorList, attrs: &CheckAttributes<'_>) -> Option<bool> {
         let by_address = |networks: &Networks| {
             let address = attrs.client_ip.ok_or("`ip`");
-            address.map(|it| networks.contains(it.to_canonical()))
+            address.map(|it| {
+                networks.contains(it.to_canonical())
+                    || list.address_files.iter().any(|file| file.contains(it))
+            })
         };
         let by_value = |(attribute, values): &(SelectorAttribute, HashSet<Vec<u8>>)| {
             let has = |text: &str| values.contains(text.as_bytes());
@@ -256,6 +273,9 @@ impl Tier {
             tier_selectors: SelectorList::new("overrides", tier_for),
             exempt_selectors: SelectorList::new(exempt, &rule.exempt_selectors),
             deny_selectors: SelectorList::new(deny, &rule.deny_selectors),
+            has_rule_matches: !rule.parent_matches.is_empty()
+                || (rule.overrides.is_none() && !rule.matches.is_empty()),
+            has_tier_matches: rule.overrides.is_some() && !rule.matches.is_empty(),
         }
     }
 }
@@ -274,10 +294,15 @@ impl SelectorList {
     fn new(key: &'static str, selectors: &[RuleSelector]) -> Self {
         use RuleSelector::RequestAttribute;
         let (mut networks, mut values) = (Vec::new(), HashMap::<_, HashSet<_>>::new());
+        let mut address_files = Vec::new();
         for selector in selectors {
             let (attribute, value) = match selector {
                 RequestAttribute(basic @ (Selector::Network(_) | Selector::Private)) => {
                     networks.extend(basic.networks());
+                    continue;
+                }
+                RuleSelector::Addresses(file) => {
+                    address_files.push(Arc::clone(file));
                     continue;
                 }
                 RequestAttribute(Selector::Consumer(name)) => (SelectorAttribute::Consumer, name),
@@ -297,7 +322,9 @@ impl SelectorList {
         }
         Self {
             setting_name: key,
-            networks: (!networks.is_empty()).then(|| networks.into_iter().collect()),
+            networks: (!networks.is_empty() || !address_files.is_empty())
+                .then(|| networks.into_iter().collect()),
+            address_files,
             values_by_attribute: values.into_iter().collect(),
         }
     }

@@ -112,7 +112,7 @@ impl FromStr for Selector {
     /// Parses an address, `ADDRESS/BITS`, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE` or `path:PATH`. The
     /// path is not normalized.
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `consumer:NAME`, `group:NAME`, \
+        const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `addresses:FILE`, `consumer:NAME`, `group:NAME`, \
              `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `body:FIELD=VALUE`, `header:NAME=VALUE` or `path:PATH`";
         let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
         let parsed = match text.split_once(':') {

@@ -134,6 +134,16 @@ impl PathMatch {
         }
     }
 
+    /// Returns a text that all accepted paths start with, except for letter case.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn literal_start(&self) -> &str {
+        match self {
+            Self::Exact(path) | Self::Prefix(path) | Self::Start(path) => path,
+            Self::Regex(pattern) => &pattern.literal_prefix,
+        }
+    }
+
     /// Returns the equivalent condition on paths that `comparison` has folded.
     #[doc(hidden)]
     #[must_use]

@@ -12,6 +12,8 @@ use http::{HeaderMap, StatusCode};
 use weir_rules::{CountBy, Hits, KeyPart, Period, Rule, Selector, TokenCost, parent_rule_name};
 
 use super::selector::RuleSelector;
+use super::template::ResponseTemplates;
+use crate::model::routes::route::RouteMatch;
 
 /// The complete settings of a rule or of one of its tiers. This type extends the public [`Rule`], which cannot gain fields
 /// because it is released API. It dereferences to that `Rule`, which the limiter enforces.
@@ -30,6 +32,12 @@ pub struct RuleDefinition {
     pub exempt_selectors: Vec<RuleSelector>,
     /// The selectors of the requests that the rule always rejects.
     pub deny_selectors: Vec<RuleSelector>,
+    /// The conditions of which a request must meet one (`matches`). An empty list selects all requests.
+    pub matches: Vec<RouteMatch>,
+    /// For a tier, the `matches` of its parent rule.
+    pub parent_matches: Vec<RouteMatch>,
+    /// The templates of `headers` and `denied`, if there are any.
+    pub templates: Option<Arc<ResponseTemplates>>,
     /// The cost of a request by route name (`hits.by_route`).
     pub cost_by_route: BTreeMap<String, Hits>,
     /// The cost of LLM token usage (`hits.usage` and `hits.prices`).
@@ -59,6 +67,9 @@ impl From<Rule> for RuleDefinition {
             within: list(&rule.within),
             exempt_selectors: list(&rule.exempt),
             deny_selectors: list(&rule.deny),
+            matches: Vec::new(),
+            parent_matches: Vec::new(),
+            templates: None,
             cost_by_route: BTreeMap::new(),
             llm_token_cost: None,
             holds_hits: true,
@@ -110,6 +121,16 @@ impl RuleDefinition {
                 && all
                     .iter()
                     .all(|tier| tier.overrides.as_deref() != Some(parent_rule_name(self)))
+    }
+
+    /// Returns the lists of conditions that a request must all meet, each with the name of the rule or tier that declares it.
+    pub fn match_lists(&self) -> impl Iterator<Item = (&str, &[RouteMatch])> {
+        [
+            (parent_rule_name(self), &*self.parent_matches),
+            (&*self.name, &*self.matches),
+        ]
+        .into_iter()
+        .filter(|(_, list)| !list.is_empty())
     }
 
     /// Returns the selectors of all four lists.

@@ -160,6 +160,9 @@ impl ClientAttributes<'_> {
     /// Returns whether `selector` matches the client, or `None` if that depends on an unknown attribute.
     #[must_use]
     pub fn matches(&self, selector: &RuleSelector) -> Option<bool> {
+        if let RuleSelector::Addresses(file) = selector {
+            return Some(file.contains(self.address?));
+        }
         match selector.as_request_attribute()? {
             who @ (Selector::Network(_) | Selector::Private) => {
                 let address = self.address?.to_canonical();
@@ -220,15 +223,24 @@ impl Config {
         let matches = |rule: &RuleDefinition, deny: &[RuleSelector]| {
             let lists = [&*rule.only, &*rule.within];
             let only = lists.into_iter().filter(|list| !list.is_empty());
-            match RuleMatch::evaluate(only, &*rule.exempt_selectors, deny, any) {
+            // The question is about the requests that `family` matches. Whether they meet other `matches` is unknown.
+            let unknown = rule
+                .match_lists()
+                .filter(|(owner, _)| *owner != family)
+                .map(|_| None);
+            match RuleMatch::evaluate(
+                only.map(any).chain(unknown),
+                any(&rule.exempt_selectors),
+                any(deny),
+                |found| found,
+            ) {
                 found if is_own(rule) || own.is_some_and(|own| covers_scope_of(rule, own)) => found,
                 _ => RuleMatch::NotSelected,
             }
         };
-        let is_client = |who: &Selector| has(&RuleSelector::RequestAttribute(who.clone())) == Some(true);
-        let is_listed = |named: &[Selector]| Some(named.iter().any(is_client));
+        let global = self.limits.global_lists();
         let everywhere =
-            |deny: &[Selector]| RuleMatch::evaluate([].into_iter(), &*self.limits.exempt, deny, is_listed);
+            |deny: &[RuleSelector]| RuleMatch::evaluate([].into_iter(), &*global.exempt_selectors, deny, any);
         let (key, mut tiers) = (|_: &&RuleDefinition| Ok(()), Vec::new());
         let _ = for_each_applicable_rule(
             everywhere(&[]),
@@ -238,7 +250,7 @@ impl Config {
             |rule, _| tiers.push(*rule),
         );
         tiers.retain(|rule| is_own(rule));
-        let selector_lists = everywhere(&self.limits.deny);
+        let selector_lists = everywhere(&global.deny_selectors);
         let rejection = for_each_applicable_rule(
             selector_lists,
             &alternatives,

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use weir_rules::{RuleError, Selector, is_model_match};
 
+use super::address_file::AddressFile;
 use crate::model::routes::llm::check_model_pattern;
 
 /// A selector that matches requests by one attribute.
@@ -12,6 +14,8 @@ use crate::model::routes::llm::check_model_pattern;
 pub enum RuleSelector {
     /// An address, consumer, group, header or path.
     RequestAttribute(Selector),
+    /// Matches the client addresses that a file lists.
+    Addresses(Arc<AddressFile>),
     /// Matches if the JWT claim `name` equals `value`, or is a list that contains it.
     Claim {
         /// The claim name. Dots select nested claims.
@@ -80,6 +84,7 @@ impl fmt::Display for RuleSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RequestAttribute(basic) => write!(f, "{basic}"),
+            Self::Addresses(file) => write!(f, "{}{}", AddressFile::SELECTOR_PREFIX, file.path),
             Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
             Self::ClientCert(name) => write!(f, "client_cert:{name}"),
             Self::LlmModel(name) => write!(f, "model:{name}"),

@@ -63,7 +63,7 @@ const NON_ACCESS_CONTROL_SETTINGS: &[&str] = &[
     "routes[].rewrite.",
     "routes[].redirect.",
     "routes[].session_cookie.",
-    "routes[].headers.NAME.",
+    "rules[].matches[].headers.NAME.",
     "kubernetes.pod_labels",
     "kubernetes.service.annotations",
     "log.",

@@ -35,7 +35,9 @@ pub(super) fn full_config() -> Value {
 }
 
 pub(super) fn parse_config(document: &Value) -> Result<Config, ConfigErrors> {
-    Config::from_yaml("test", &document.to_string())
+    let mut layer = crate::Layer::from_yaml("test", &document.to_string())?;
+    layer.load_rule_files(|_, _| Ok("192.0.2.1".to_owned()))?;
+    Config::resolve(layer, &crate::HostInfo::default())
 }
 
 /// Returns every section once, with its path, such as `rules[]`.

@@ -5,7 +5,7 @@ use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, OverflowPolicy};
 
 use super::snapshot::{self, SNAPSHOT};
 use crate::diagnostics::error::ErrorCollector;
-use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
+use crate::model::limits::{LimitsConfig, RuleFiles, SnapshotConfig, TableSizeOrigin};
 use crate::schema::forms::SELECTOR;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
@@ -94,10 +94,10 @@ pub(crate) static LIMITS: Settings = section(
         CLIENT_NAME_BYTES_MAX.key,
         key("exempt", List(&Text(&SELECTOR)))
             .doc("Clients [exempt](limits.md#exemptions) from all rules.")
-            .to_json(|config| selectors_json(&config.limits.exempt)),
+            .to_json(|config| selectors_json(&config.limits.global_lists().exempt_selectors)),
         key("deny", List(&Text(&SELECTOR)))
             .doc("Clients rejected with 403 on all routes.")
-            .to_json(|config| selectors_json(&config.limits.deny)),
+            .to_json(|config| selectors_json(&config.limits.global_lists().deny_selectors)),
     ],
 );
 
@@ -105,10 +105,11 @@ pub(crate) static LIMITS: Settings = section(
 /// later.
 pub(crate) fn read(
     root: &mut Section<'_>,
+    files: &RuleFiles,
     report: &ErrorCollector,
 ) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
     let mut section = root.section("limits");
-    let limits = LimitsConfig {
+    let mut limits = LimitsConfig {
         max_keys: section.read(&TRACKED_KEYS_MAX),
         headers: HeaderSettings {
             style: section.read(&HEADER_STYLE),
@@ -124,9 +125,12 @@ pub(crate) fn read(
         snapshot: snapshot::read(&mut section),
         exempt: Vec::new(),
         deny: Vec::new(),
+        exempt_files: Vec::new(),
+        deny_files: Vec::new(),
+        files: files.clone(),
         rules: Vec::new(),
     };
-    let global = read_global(&mut section, report);
+    let global = read_global(&mut section, &mut limits, report);
     let is_explicit = section.has("max_keys");
     section.finish();
     (limits, global, TableSizeOrigin { is_explicit })

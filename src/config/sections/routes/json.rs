@@ -54,7 +54,7 @@ impl RouteConfig {
     }
 }
 
-fn match_json(one: &RouteMatch) -> Value {
+pub(crate) fn match_json(one: &RouteMatch) -> Value {
     let headers = one.headers.iter();
     let headers = headers.map(|header| (header.name.as_str(), &header.value));
     let query = one.query.iter();

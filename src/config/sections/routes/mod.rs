@@ -15,7 +15,7 @@
 pub(crate) mod basic_auth;
 pub(crate) mod conflicts;
 pub(crate) mod external_auth;
-mod json;
+pub(super) mod json;
 pub(crate) mod llm;
 pub(crate) mod passthrough;
 pub(super) mod policy_settings;

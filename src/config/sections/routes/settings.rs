@@ -197,6 +197,9 @@ static MATCH: Settings = section(
     ],
 );
 
+/// The keys of a match of a rule: all but the last one, `priority`.
+pub(crate) static RULE_MATCH: Settings = section("rule_match", MATCH.keys.split_at(MATCH.keys.len() - 1).0);
+
 static MATCH_CONDITION_SECTION: Settings = section(
     "condition",
     &[

@@ -5,23 +5,31 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde_json::{Value, json};
 use weir_rules::DenialResponse;
 
+use super::templates::{read_denial, read_header_map};
+use crate::model::limits::RuleFiles;
+use crate::model::rules::template::ResponseTemplates;
 use crate::schema::section_reader::Section;
-use crate::sections::routes::values::{parse_header_value, parse_mutable_header_name};
+use crate::sections::routes::values::{parse_header_name, parse_header_value, parse_mutable_header_name};
 use crate::text::scalars::{BadValue, fail, integer_parser};
 
 /// The maximum length of the message in bytes, about a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Reads the response to a denied request. The defaults are those of Kong.
-pub(crate) fn read(section: &mut Section<'_>) -> DenialResponse {
+pub(crate) fn read(
+    section: &mut Section<'_>,
+    files: &RuleFiles,
+    templates: &mut ResponseTemplates,
+) -> DenialResponse {
     let mut section = section.section("denied");
     let defaults = DenialResponse::default();
     let response = DenialResponse {
         status: section.value_or("status", parse_status, defaults.status),
         message: section.value_or("message", parse_message, defaults.message),
         content_type: section.optional_value("content_type", parse_media_type),
-        headers: read_headers(section.section("headers")),
+        headers: read_header_map(section.section("headers"), parse_name, parse_header_value),
     };
+    read_denial(&mut section, files, templates);
     section.finish();
     response
 }
@@ -56,25 +64,14 @@ fn parse_media_type(text: &str) -> Result<HeaderValue, BadValue> {
     }
 }
 
-fn read_headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
-    let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
-    for key in section.keys() {
-        let value = section.value(key, parse_header_value);
-        match parse_mutable_header_name(key) {
-            Ok(name) if name == CONTENT_TYPE => {
-                let problem = "`Content-Type` cannot be set in `headers`";
-                section.reject(key, problem, "use `content_type`");
-            }
-            Ok(name) if headers.iter().any(|(known, _)| *known == name) => {
-                section.reject(key, "duplicate key", "remove one of them");
-            }
-            Ok(name) => headers.extend(value.map(|found| (name, found.value))),
-            Err(BadValue { problem, remedy }) => section.reject(key, problem, remedy),
-        }
+/// Accepts names such as `X-RateLimit-Scope`, but not those that a standard style would overwrite.
+fn parse_name(text: &str) -> Result<HeaderName, BadValue> {
+    let name = parse_header_name(text)?;
+    match name.as_str().strip_prefix("x-ratelimit-") {
+        Some(rest) if !rest.starts_with("limit-") && !rest.starts_with("remaining-") => Ok(name),
+        _ if name == CONTENT_TYPE => fail("`Content-Type` cannot be set in `headers`", "use `content_type`"),
+        _ => parse_mutable_header_name(text),
     }
-    section.finish();
-    headers.sort_by(|(a, _), (b, _)| a.as_str().cmp(b.as_str()));
-    headers
 }
 
 /// Serializes the response in the format of the file. Returns null for the default response.

@@ -1,11 +1,13 @@
 //! Serializes rules, as in the file and as input of the cluster digest.
 
+use http::HeaderName;
 use serde_json::{Value, json};
 use weir_rules::{CountBy, MissingKeyPolicy, Rule, RuleScope, Selector};
 
-use super::{limit_kinds, options, token_costs};
+use super::{limit_kinds, options, templates, token_costs};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
+use crate::sections::routes::json::match_json;
 use crate::text::format::format_period;
 
 /// Serializes `rules` in the format of the file.
@@ -23,13 +25,14 @@ pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
         if let Some(usage) = &rule.llm_token_cost {
             (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
         }
+        json["matches"] = matches_json(rule);
         add_definition_settings_json(rule, &mut json);
         json
     };
     own.map(with_tiers).collect()
 }
 
-/// Adds the settings that are not fields of [`Rule`], except `usage`. Default values are omitted, so that the digest equals
+/// Adds the settings that are not fields of [`Rule`], except `usage` and `matches`. Default values are omitted, so that the digest equals
 /// that of earlier versions.
 fn add_definition_settings_json(rule: &RuleDefinition, json: &mut Value) {
     for (key, list) in [
@@ -43,6 +46,9 @@ fn add_definition_settings_json(rule: &RuleDefinition, json: &mut Value) {
             let basic = json[key].as_array().cloned().unwrap_or_default();
             json[key] = [basic, extended].concat().into();
         }
+    }
+    if let Some(all) = &rule.templates {
+        templates::add_json(all, json);
     }
     if rule.uses_parent_counters {
         json["counters"] = "shared".into();
@@ -77,6 +83,15 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], describe: impl Fn(&Selector
         let blank = json!({"extends": rule.name, "hits": 1});
         let mut json = blank.clone();
         add_definition_settings_json(rule, &mut json);
+        if !rule.matches.is_empty() {
+            json["matches"] = matches_json(rule);
+            // Required values may be secrets, like that of a header selector.
+            for one in json["matches"].as_array_mut().into_iter().flatten() {
+                let values = json!([one["headers"].take(), one["query"].take()]).to_string();
+                one["headers"] =
+                    describe(&Selector::Header(HeaderName::from_static("matches"), values)).into();
+            }
+        }
         if json != blank || rule.within.iter().any(RuleSelector::is_extended) {
             texts.push(json.to_string());
         }
@@ -102,7 +117,7 @@ fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
 }
 
 /// Serializes `selectors` as a JSON array, or null if there are none.
-pub(crate) fn selectors_json(selectors: &[Selector]) -> Value {
+pub(crate) fn selectors_json(selectors: &[RuleSelector]) -> Value {
     selectors_json_with(selectors, ToString::to_string)
 }
 
@@ -138,14 +153,26 @@ fn to_json(rule: &Rule, describe: impl Fn(&Selector) -> String) -> Value {
 
 fn override_to_json(rule: &RuleDefinition) -> Value {
     let name = rule.name.rsplit('/').next().unwrap_or_default();
-    let only: Vec<_> = rule.only.iter().map(ToString::to_string).collect();
-    let mut json =
-        json!({ "name": name, "for": only, "counters": rule.uses_parent_counters.then_some("shared") });
+    let mut json = json!({
+        "name": name,
+        "for": selectors_json(&rule.only),
+        "matches": matches_json(rule),
+        "counters": rule.uses_parent_counters.then_some("shared"),
+    });
     limit_kinds::add_limits_json(&rule.windows, &mut json);
     json
 }
 
-fn selectors_json_with(selectors: &[Selector], describe: impl Fn(&Selector) -> String) -> Value {
+/// Serializes `matches` without `priority` and empty conditions, which only routes accept.
+fn matches_json(rule: &RuleDefinition) -> Value {
+    let mut all: Vec<_> = rule.matches.iter().map(match_json).collect();
+    for keys in all.iter_mut().filter_map(Value::as_object_mut) {
+        keys.retain(|key, value| key != "priority" && *value != json!([]) && *value != json!({}));
+    }
+    (!all.is_empty()).then_some(all).into()
+}
+
+fn selectors_json_with<S>(selectors: &[S], describe: impl Fn(&S) -> String) -> Value {
     match selectors {
         [] => Value::Null,
         some => some.iter().map(describe).collect(),

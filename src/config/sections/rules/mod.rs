@@ -10,6 +10,7 @@
 //! - `token_costs`: LLM token costs.
 //! - `options`: algorithm, shadow mode and failure policy.
 //! - `denied`: the denial response.
+//! - `templates`: templates of headers and denials.
 //! - `overrides`: tiers.
 //! - `bounded_mode`: restrictions of the bounded mode.
 //! - `positions`: a rule with its source positions.
@@ -29,5 +30,6 @@ pub(crate) mod reachability;
 pub(crate) mod rule;
 pub(super) mod selectors;
 pub(super) mod settings;
+mod templates;
 mod token_costs;
 pub(super) mod windows;

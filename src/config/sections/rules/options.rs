@@ -1,25 +1,35 @@
 //! The algorithm, shadow mode, response headers and failure policy of a rule.
 
+use std::sync::Arc;
+
 use serde_json::{Map, Value, json};
 use weir_rules::{
     Algorithm, Hits, RequestCostSources, Rule, RuleOptions, SyncFailurePolicy, SyncMode, WindowLimit,
 };
 
-use super::{denied, hits, settings as keys};
+use super::{denied, hits, settings as keys, templates};
 use crate::diagnostics::suggestions;
+use crate::model::limits::RuleFiles;
+use crate::model::rules::template::ResponseTemplates;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::replication::bounded::parse_no_share_policy;
 use crate::sections::syntax::{parse_overflow_policy, parse_rule_value};
 use crate::text::scalars::BadValue;
 
-/// Reads the options of a rule whose effective sync mode is `mode`.
-pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestCostSources) -> RuleOptions {
+/// Reads the options and templates of a rule whose effective sync mode is `mode`.
+pub(crate) fn read(
+    section: &mut Section<'_>,
+    mode: SyncMode,
+    hits: RequestCostSources,
+    files: &RuleFiles,
+) -> (RuleOptions, Option<Arc<ResponseTemplates>>) {
+    let mut templates = ResponseTemplates::default();
     let options = RuleOptions {
         algorithm: section.value_or("algorithm", parse_algorithm, Algorithm::Fixed),
         hits,
         shadow: section.read(&keys::SHADOW_MODE),
-        denied: denied::read(section).into(),
-        headers: section.optional_value("headers", parse_rule_value),
+        denied: denied::read(section, files, &mut templates).into(),
+        headers: templates::read_headers(section, &mut templates),
         fails: SyncFailurePolicy {
             overflow: section.optional_value("overflow", parse_overflow_policy),
             without_share: section.optional_value("when_without_share", parse_no_share_policy),
@@ -28,7 +38,10 @@ pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestCostS
     if let Some((key, conflict)) = options.objection_to(mode) {
         section.reject(key, conflict, "set `mode: gossip` on the rule");
     }
-    options
+    (
+        options,
+        (templates != ResponseTemplates::default()).then(|| templates.into()),
+    )
 }
 
 fn parse_algorithm(text: &str) -> Result<Algorithm, BadValue> {

@@ -10,16 +10,19 @@ use super::positions::{ParsedRule, RuleLocations};
 use super::{limit_kinds, selectors, windows};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
+use crate::model::routes::route::{RouteMatch, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{NameRegistry, read_unique_name};
+use crate::sections::routes::reader::read_rule_matches;
 use crate::text::scalars::{BadValue, invalid};
 
 /// An entry of `overrides`: a tier that replaces the limits of its rule for some clients.
 pub(crate) struct TierConfig {
     name: String,
     selectors: Vec<RuleSelector>,
+    matches: Vec<RouteMatch>,
     shares_counters: bool,
     windows: Vec<Spanned<WindowLimit>>,
     locations: RuleLocations,
@@ -51,6 +54,8 @@ impl TierConfig {
                 rule: released,
                 only: self.selectors,
                 within: rule.only.clone(),
+                matches: self.matches,
+                parent_matches: rule.matches.clone(),
                 uses_parent_counters: self.shares_counters,
                 ..rule.clone()
             },
@@ -64,14 +69,18 @@ pub(crate) fn read(
     section: &mut Section<'_>,
     names: &mut NameRegistry,
     (modes, hits): ((SyncMode, &BoundedConfig), &HitsConfig),
+    routing: RoutingConfig,
     report: &ErrorCollector,
 ) -> Vec<TierConfig> {
     let mut known = HashMap::new();
     let sections = section.sections("overrides").into_iter();
     let one = |mut section: Section<'_>| {
         let name = read_unique_name(&mut section, &mut known, report);
-        section.require("for", "list the clients to match, such as `group:paid`");
-        let (only, selectors) = selectors::read_list(&mut section, "for", report);
+        if !section.has("matches") {
+            section.require("for", "list the clients to match, such as `group:paid`");
+        }
+        let (only, selectors) = selectors::read_list(&mut section, "for", &names.files, report);
+        let matches = read_rule_matches(&mut section, routing, report);
         let shares_counters = section.value_or("counters", parse_shares_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
             let remedy = "set `mode: gossip` on the rule";
@@ -86,6 +95,7 @@ pub(crate) fn read(
         Some(TierConfig {
             name: name?,
             selectors: selectors::concat(only, selectors),
+            matches,
             shares_counters,
             windows: windows?,
             locations,

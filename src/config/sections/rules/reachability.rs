@@ -81,6 +81,7 @@ impl ReachabilityContext<'_> {
         let is_outside = |who: &Selector| rule.within.iter().all(|within| within.excludes(who));
         if let Some(parent) = &rule.overrides
             && !rule.within.is_empty()
+            && !rule.only.is_empty()
             && rule.only.iter().all(is_outside)
         {
             let problem = format!("can never apply: rule `{parent}` matches none of these clients");
@@ -179,5 +180,12 @@ fn shadows(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
         let mut later = [&later.only, &later.within].into_iter();
         list.is_empty() || later.any(|some| !some.is_empty() && some.iter().all(is_listed))
     };
-    covers_scope_of(earlier, later) && [&earlier.only, &earlier.within].into_iter().all(takes_all)
+    let has_conditions = earlier.match_lists().all(|(_, all)| {
+        later
+            .match_lists()
+            .any(|(_, some)| some.iter().all(|one| all.contains(one)))
+    });
+    has_conditions
+        && covers_scope_of(earlier, later)
+        && [&earlier.only, &earlier.within].into_iter().all(takes_all)
 }

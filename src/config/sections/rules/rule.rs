@@ -7,9 +7,11 @@ use super::{count_by, hits, options, overrides, selectors, token_costs, windows}
 use crate::diagnostics::error::ErrorCollector;
 use crate::maxima;
 use crate::model::replication::BoundedConfig;
+use crate::model::routes::route::RoutingConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::{NameRegistry, read_unique_name};
+use crate::sections::routes::reader::read_rule_matches;
 use crate::sections::syntax::{parse_rule_value, parse_sync_mode};
 use crate::text::scalars::{BadValue, parse_boolean, parse_name};
 
@@ -18,12 +20,14 @@ pub(crate) fn read(
     mut section: Section<'_>,
     names: &mut NameRegistry,
     (cluster_mode, bounded): (SyncMode, &BoundedConfig),
+    routing: RoutingConfig,
     report: &ErrorCollector,
 ) -> Vec<ParsedRule> {
     let name = read_unique_name(&mut section, &mut names.rule_locations, report);
     let by = count_by::read(&mut section, report);
     let scope = read_scope(&mut section, names, report);
     let lists = selectors::read(&mut section, names, report);
+    let matches = read_rule_matches(&mut section, routing, report);
 
     let mode = section.optional_value("mode", parse_sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
@@ -33,10 +37,10 @@ pub(crate) fn read(
     let (reports, report_period) = section.value_or("report", parse_usage_report, (false, None));
     let limits = windows.as_deref().unwrap_or_default();
     hits.check_against_limits(limits, report);
-    let options = options::read(&mut section, modes.0, hits.cost_sources.clone());
+    let (options, templates) = options::read(&mut section, modes.0, hits.cost_sources.clone(), &names.files);
     options::check_options_against_limits(&section, (&options, hits.default_cost), limits);
 
-    let overrides = overrides::read(&mut section, names, (modes, &hits), report);
+    let overrides = overrides::read(&mut section, names, (modes, &hits), routing, report);
     let locations = RuleLocations::new(&section);
     section.finish();
     let Some((name, windows)) = name.zip(windows) else {
@@ -64,6 +68,8 @@ pub(crate) fn read(
         only: lists.applies_to,
         exempt_selectors: lists.exempt,
         deny_selectors: lists.deny,
+        matches,
+        templates,
         cost_by_route: hits_by_route,
         holds_hits: hits.hold_disabled_location.is_none(),
         llm_token_cost: hits.llm_token_cost,

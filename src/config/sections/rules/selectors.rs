@@ -1,13 +1,18 @@
 //! The keys `for`, `exempt`, `deny` and `one_of` of a rule, and the global `exempt` and `deny` lists.
 
+use std::collections::BTreeMap;
+
 use weir_rules::{RuleError, Selector};
 
 use crate::diagnostics::error::ErrorCollector;
+use crate::model::limits::{LimitsConfig, RuleFiles};
+use crate::model::rules::address_file::AddressFile;
 use crate::model::rules::selector::RuleSelector;
 use crate::request::path::EscapedSlashes;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path_parser;
+use crate::sections::syntax::parse_file_path;
 use crate::text::scalars::{BadValue, fail, parse_name, sanitize_for_message};
 
 /// The maximum length of a selector in bytes. It leaves room for a token as the value of a header selector.
@@ -35,7 +40,7 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> SelectorLists {
     let [(only, more_only), (exempt, more_exempt), (deny, more_deny)] =
-        ["for", "exempt", "deny"].map(|key| read_list(section, key, report));
+        ["for", "exempt", "deny"].map(|key| read_list(section, key, &names.files, report));
     check_exempt_not_denied(&exempt, &deny, report);
     if more_only.is_empty() {
         check_rule_can_apply(&only, [("exempt", &exempt), ("deny", &deny)], report);
@@ -50,15 +55,27 @@ pub(crate) fn read(
     }
 }
 
-/// Reads `exempt` and `deny` in the section `limits`.
-pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) -> GlobalSelectors {
-    let [exempt, deny] = ["exempt", "deny"].map(|key| {
-        let (basic, selectors) = read_list(section, key, report);
-        if let Some(selector) = selectors.first() {
+/// Reads `exempt` and `deny` in the section `limits`. Stores their address files in `limits`, and returns the other selectors.
+pub(crate) fn read_global(
+    section: &mut Section<'_>,
+    limits: &mut LimitsConfig,
+    report: &ErrorCollector,
+) -> GlobalSelectors {
+    let [exempt, deny] = [
+        ("exempt", &mut limits.exempt_files),
+        ("deny", &mut limits.deny_files),
+    ]
+    .map(|(key, files)| {
+        let (basic, selectors) = read_list(section, key, &limits.files, report);
+        if let Some(selector) = selectors
+            .iter()
+            .find(|it| !matches!(it, RuleSelector::Addresses(_)))
+        {
             let shown = sanitize_for_message(&selector.to_string());
             let problem = format!("`{shown}` is valid only in a rule");
             section.reject(key, problem, format!("move it to the `{key}` of each rule"));
         }
+        *files = selectors;
         basic
     });
     check_exempt_not_denied(&exempt, &deny, report);
@@ -69,11 +86,12 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
 pub(crate) fn read_list(
     section: &mut Section<'_>,
     key: &'static str,
+    files: &RuleFiles,
     report: &ErrorCollector,
 ) -> (Vec<Spanned<Selector>>, Vec<RuleSelector>) {
     section.reject_empty_list(key, "add at least one entry, or remove the key");
     let (mut basic, mut selectors) = (Vec::new(), Vec::new());
-    for Spanned { value, at } in section.read_spanned_list(key, parse_selector) {
+    for Spanned { value, at } in section.read_spanned_list(key, |text| parse_selector(text, files)) {
         match value {
             RuleSelector::RequestAttribute(value) => basic.push(Spanned { value, at }),
             selector => selectors.push(selector),
@@ -141,13 +159,28 @@ pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
     basic.cloned().collect()
 }
 
+/// Returns the content of the file at `path`. `files` is empty unless the rule is from a configuration file.
+pub(super) fn loaded_file<T: Clone>(files: &BTreeMap<String, T>, path: &str) -> Result<T, BadValue> {
+    parse_file_path(path)?;
+    match files.get(path) {
+        Some(content) => Ok(content.clone()),
+        None => fail(
+            "only a configuration file can name a file",
+            "write the addresses or the `template` here",
+        ),
+    }
+}
+
 /// Parses one selector. Errors never include a header value, which may be a secret.
-fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
+fn parse_selector(text: &str, files: &RuleFiles) -> Result<RuleSelector, BadValue> {
     if text.len() > SELECTOR_BYTES_MAX || text.chars().any(char::is_control) {
         let beginning: String = text.chars().take(8).collect();
         let shown = sanitize_for_message(&beginning);
         let problem = format!("`{shown}…` is too long or contains control characters");
         return fail(problem, "");
+    }
+    if let Some(path) = text.strip_prefix(AddressFile::SELECTOR_PREFIX) {
+        return loaded_file(&files.addresses, path).map(RuleSelector::Addresses);
     }
     match text.parse() {
         // Normalize it like a request path. The routing settings decide how encoded slashes are handled.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use weir_rules::Hits;
 
 use crate::schema::forms::{
-    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, NAME_REF, PERIOD,
-    REDACTED_VALUE, SELECTOR, WINDOW_LIMIT,
+    COUNT_BY, COUNTED_STATUSES, DOLLARS, FILE_PATH, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, NAME_REF,
+    PERIOD, REDACTED_VALUE, RESPONSE_TEMPLATE, SELECTOR, WINDOW_LIMIT,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -14,6 +14,7 @@ use crate::schema::values::ValueType::{
 };
 use crate::sections::replication::bounded::NO_SHARE_POLICIES;
 use crate::sections::replication::sync::SYNC_MODES;
+use crate::sections::routes::settings::RULE_MATCH;
 
 pub(crate) static IPV4_PREFIX_LEN: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .doc("Per-rule IPv4 prefix length.")
@@ -135,8 +136,9 @@ pub(crate) static RULE: Settings = section(
         key("denied", Object(&DENIAL_RESPONSE_SECTION))
             .doc("[Custom 429 response](limits.md#customize-the-429-response).")
             .mark_client_visible(),
-        key("headers", Enum(&["kong", "ietf", "both", "none"]))
-            .doc("Per-rule rate limit header style.")
+        key("headers", AnyOf(&[Enum(&["kong", "ietf", "both", "none"]), MapOf(&Text(&RESPONSE_TEMPLATE))]))
+            .doc("Per-rule rate limit header style, or up to 16 headers of your own.")
+            .mark_client_visible()
             .default_doc("`limits.headers`"),
         key("mode", Enum(SYNC_MODES))
             .doc("Per-rule sync mode.")
@@ -155,6 +157,9 @@ pub(crate) static RULE: Settings = section(
             .default_doc("all"),
         key("for", List(&Text(&SELECTOR)))
             .doc("Restrict to these clients.")
+            .default_doc("all"),
+        key("matches", ObjectList(&RULE_MATCH))
+            .doc("Restrict to requests that meet one of up to 64 [conditions](limits.md#match-requests).")
             .default_doc("all"),
         key("exempt", List(&Text(&SELECTOR)))
             .doc("Clients exempt from this rule."),
@@ -231,8 +236,11 @@ static DENIAL_RESPONSE_SECTION: Settings = section(
             .doc("Error message, up to 4,096 bytes.")
             .default("API rate limit exceeded"),
         key("content_type", Text(&MEDIA_TYPE))
-            .doc("Send `message` verbatim with this type.")
+            .doc("Send the template, or else `message` verbatim, with this type.")
             .default_doc("negotiated"),
+        key("template", Text(&RESPONSE_TEMPLATE))
+            .doc("Response body, up to 64 KiB. Requires `content_type`."),
+        key("template_file", Text(&FILE_PATH)).doc("File with the template. Only in configuration files."),
         key("headers", MapOf(&Text(&HEADER_VALUE))).doc("Additional response headers."),
     ],
 );
@@ -245,7 +253,10 @@ static TIER_SECTION: Settings = section(
             .required(),
         key("for", List(&Text(&SELECTOR)))
             .doc("Matching clients.")
-            .required(),
+            .default_doc("required without `matches`"),
+        key("matches", ObjectList(&RULE_MATCH))
+            .doc("Matching requests, as in rules.")
+            .default_doc("all"),
         key("windows", List(&Text(&WINDOW_LIMIT)))
             .doc("Limits, as in rules.")
             .default_doc("required without `rate` or `concurrent`"),

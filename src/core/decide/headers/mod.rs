@@ -94,6 +94,14 @@ impl HeaderNames {
         named.chain([&RATELIMIT_LIMIT, &RATELIMIT_REMAINING, &RATELIMIT_RESET].map(Clone::clone))
     }
 
+    /// Omits the standard headers and `Retry-After` for the rule at `index`.
+    #[doc(hidden)]
+    pub fn hide_rule(&mut self, index: usize) {
+        if let Some((_, style)) = self.rules.get_mut(index) {
+            *style = Some(HeaderStyle::None);
+        }
+    }
+
     fn for_period(&self, period: Period) -> Option<&WindowHeaderNames> {
         let found = self.windows.iter().find(|(known, _)| *known == period);
         found.map(|(_, names)| names)

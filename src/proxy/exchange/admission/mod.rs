@@ -3,6 +3,7 @@
 //! - `admit`: charges the request, and waits for the decision.
 //! - `state`: the decision and the reserved costs of one request.
 //! - `deferred_cost`: costs that are counted only after the response.
+//! - `templated`: headers and denials from templates.
 //! - `quota`: the route that reports a caller's limits.
 //! - `target`: the result of the step.
 
@@ -11,3 +12,4 @@ pub(super) mod deferred_cost;
 mod quota;
 pub(super) mod state;
 pub(super) mod target;
+mod templated;

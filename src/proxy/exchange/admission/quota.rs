@@ -10,7 +10,7 @@ use weir_core::decide::Charge;
 use weir_telemetry::clock::wall_clock;
 
 use crate::exchange::auth::consumer::AuthenticatedRequest;
-use crate::rate_limit::charge::{RequestAttrs, quota};
+use crate::rate_limit::charge::{MatchTarget, RequestAttrs, quota};
 use crate::route::{RouteState, meets_conditions};
 
 /// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
@@ -56,6 +56,7 @@ fn find_charge(
             headers: &headers,
             // No `path:` selector matches this.
             path: "",
+            target: MatchTarget::Quota(rule),
             ..*subject
         };
         let Some(charges) = plan.quota_charges(&route_subject, shared.hasher()) else {

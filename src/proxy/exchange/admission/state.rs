@@ -17,6 +17,7 @@ use weir_node::{AttemptResult, DecidedRequest, PendingDecision, PendingGossipFlu
 use weir_telemetry::clock::wall_clock;
 
 use super::deferred_cost::DeferredCharges;
+use super::templated;
 use crate::exchange::request::context::RequestContext;
 use crate::exchange::response::reply::{ClientResponse, ResponseOrigin};
 use crate::local_reply::{LlmError, Rejection};
@@ -24,6 +25,7 @@ use crate::protocol::body::InboundBody;
 use crate::protocol::headers::writer::HeaderWriter;
 use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs};
 use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
+use crate::route::RouteState;
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Denial, LimitDecision, RateLimitIdentity};
 use crate::upstream::UpstreamError;
@@ -324,6 +326,11 @@ impl<'c> RateLimitState<'c> {
         let denying = decision.windows.get(window);
         let rule = denying.and_then(|state| shared.rules.get(state.rule));
         let response = rule.map_or_else(Arc::default, |rule| Arc::clone(&rule.options.denied));
+        if let (Some(templates), Some(decision)) = (&shared.templates, &mut self.decision)
+            && let Some(rendered) = templated::denial(templates, context, decision, charges)
+        {
+            return Err(Rejection::RateLimited(rendered.into()));
+        }
         Err(Rejection::RateLimited(response))
     }
 
@@ -400,9 +407,11 @@ impl<'c> RateLimitState<'c> {
     /// Sets the rate limit headers of the response. Returns the decision, if there was one.
     pub(crate) fn set_rate_limit_headers(
         &self,
-        shared: &ProxyShared,
+        context: &RequestContext<'_>,
+        route: Option<&RouteState>,
         fields: &mut HeaderWriter<'_>,
     ) -> Option<&Decision> {
+        let shared = context.shared();
         let settings = shared.config().limits.headers;
         if let Some((rule, reason)) = self.rejecting_rule_and_reason
             && settings.explains_denials
@@ -410,7 +419,10 @@ impl<'c> RateLimitState<'c> {
             fields.set(&X_WEIR_DENIED, &denial_explanation(rule, None, reason));
         }
         let decision = self.decision.as_ref()?;
-        write_headers(decision, &shared.header_names, settings, fields);
+        match &shared.templates {
+            None => write_headers(decision, &shared.header_names, settings, fields),
+            Some(templates) => templated::set_headers(templates, context, route, decision, fields.map_mut()),
+        }
         Some(decision)
     }
 

@@ -93,7 +93,9 @@ impl ClientResponse {
             fields.set(&header::DATE, &context.connection.worker().date_header());
         }
         let shared = context.shared();
-        if let Some(decision) = report.limits.set_rate_limit_headers(shared, &mut fields)
+        if let Some(decision) = report
+            .limits
+            .set_rate_limit_headers(context, report.route(), &mut fields)
             && shared.config().proxy.debug_headers
         {
             fields.set(&X_WEIR_NODE, shared.node_id());

@@ -7,9 +7,11 @@
 //! - `plan`: the rules of one destination.
 //! - `readings`: the rules of several readings of a path.
 //! - `selector`: the clients that a rule includes, exempts or denies.
+//! - `conditions`: the `matches` of a rule.
 //! - `key`: extracts the key.
 //! - `login`, `quota`: the variants for failed logins and the quota route.
 
+mod conditions;
 mod key;
 pub(crate) mod login;
 pub(crate) mod plan;
@@ -20,4 +22,4 @@ mod subject;
 
 pub(crate) use plan::{ChargePlan, Charges, RuleIndex};
 pub(crate) use readings::ReadingPlan;
-pub(crate) use subject::RequestAttrs;
+pub(crate) use subject::{MatchTarget, RequestAttrs, TargetReading};

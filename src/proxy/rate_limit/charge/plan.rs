@@ -18,7 +18,7 @@ use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Ke
 use crate::rate_limit::charge::key::KeyExtractor;
 use crate::rate_limit::charge::readings::{ReadingPlan, ReadingPlans};
 use crate::rate_limit::charge::selector::RuleSelectors;
-use crate::rate_limit::charge::subject::RequestAttrs;
+use crate::rate_limit::charge::subject::{RequestAttrs, TargetReading};
 
 /// The charges of one request. Up to four need no allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;
@@ -58,16 +58,11 @@ impl<'c> RuleIndex<'c> {
             // An embedding application can give the limiter rules that are not in the configuration.
             let configured = order.get(rule.name.as_str()).map(|at| config.rules[*at].clone());
             let rule = configured.unwrap_or_else(|| rule.clone().into());
-            let selectors = RuleSelectors::new(&rule, directory);
+            let selectors = RuleSelectors::new(&rule, directory, root.extensions.has_tolerant_upstreams);
             (rule_index, rule, selectors)
         };
         let mut rules: Vec<_> = active.iter().map(with_selectors).collect();
         rules.sort_by_key(|(_, rule, _)| order.get(rule.name.as_str()).copied());
-        let global_selectors = Rule {
-            exempt: config.exempt.clone(),
-            deny: config.deny.clone(),
-            ..Rule::new("", [])
-        };
         let mut counted = rules.iter().map(|(_, rule, _)| &rule.count_by);
         let by_group = counted.any(|count_by| count_by.key_parts().contains(&KeyPart::ConsumerGroup));
         let group_names = by_group.then(|| directory.group_names().into());
@@ -79,7 +74,7 @@ impl<'c> RuleIndex<'c> {
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
             unscoped_rules: Vec::new(),
-            global_selectors: RuleSelectors::new(&global_selectors.into(), directory),
+            global_selectors: RuleSelectors::new(&config.global_lists(), directory, false),
             global_headers: global_headers.cloned().collect(),
             sets_consumer_headers,
             ip_prefixes: config.ip_prefixes,
@@ -254,7 +249,7 @@ impl ChargePlan {
         };
         let definitions = || applicable_rules.iter().map(|(_, rule, _)| rule);
         let cost_headers = definitions().filter_map(|rule| rule.options.hits.hidden());
-        let read = definitions().flat_map(|rule| rule_headers(rule));
+        let read = definitions().flat_map(rule_headers);
         let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
             rules: rule_set
@@ -359,6 +354,13 @@ impl ChargePlan {
 
     pub(crate) fn counts_by_path(&self) -> bool {
         self.rules.iter().any(|planned| planned.key.counts_by_path())
+    }
+
+    /// Returns, for each condition on the path or the method in any `matches`, whether `reading` meets it.
+    pub(crate) fn target_results(&self, reading: &TargetReading) -> impl Iterator<Item = bool> {
+        self.all_selectors()
+            .flat_map(|it| it.target_conditions())
+            .map(|entry| entry.accepts(reading))
     }
 
     fn all_selectors(&self) -> impl Iterator<Item = &Arc<RuleSelectors>> {

@@ -7,7 +7,7 @@ use weir_core::decide::Charge;
 use weir_core::{Identity, IdentityHasher};
 
 use super::plan::{ChargePlan, Charges};
-use super::subject::RequestAttrs;
+use super::subject::{MatchTarget, RequestAttrs, TargetReading};
 
 /// The rules of one reading, and the request as they see it.
 #[derive(Clone)]
@@ -18,6 +18,8 @@ pub(crate) struct ReadingPlan {
     /// The key under `by: path`.
     pub(crate) key_path: String,
     pub(crate) method: Method,
+    /// `None` if no `matches` of the plan depends on the path or the method.
+    pub(crate) target: Option<TargetReading>,
 }
 
 /// The rules of all readings of one request.
@@ -34,6 +36,10 @@ impl ReadingPlan {
             path: self.selector_path.as_deref().unwrap_or_default(),
             rate_limit_path: &self.key_path,
             method: &self.method,
+            target: self
+                .target
+                .as_ref()
+                .map_or(MatchTarget::Literal, MatchTarget::Reading),
             ..*request
         }
     }

@@ -11,22 +11,34 @@ use weir_core::decide::Networks;
 use weir_core::{Selector, is_model_match};
 
 use super::RequestAttrs;
+use super::conditions::{MatchEntry, MatchList};
 
 /// The selectors that determine which requests a rule includes, exempts or denies.
 pub(super) struct RuleSelectors {
     /// The `for` lists, all of which a request must match. If there are none, all requests are included.
     include: Box<[SelectorSet]>,
+    /// The `matches` lists, all of which a request must meet.
+    conditions: Box<[MatchList]>,
     exempt: SelectorSet,
     deny: SelectorSet,
 }
 
 impl RuleSelectors {
     /// Compiles the selectors of `rule`. Returns `None` if the rule has none, so that requests skip selector matching.
-    pub(super) fn new(rule: &RuleDefinition, directory: &ConsumerIndex) -> Option<Arc<Self>> {
+    pub(super) fn new(
+        rule: &RuleDefinition,
+        directory: &ConsumerIndex,
+        is_tolerant: bool,
+    ) -> Option<Arc<Self>> {
         let lists = [&rule.only, &rule.within];
         let only = lists.into_iter().filter(|list| !list.is_empty());
-        rule.selectors().next().map(|_| {
+        let conditions: Box<[_]> = rule
+            .match_lists()
+            .map(|(owner, list)| MatchList::new(owner, list, is_tolerant))
+            .collect();
+        (rule.selectors().next().is_some() || !conditions.is_empty()).then(|| {
             Arc::new(Self {
+                conditions,
                 include: only.map(|list| SelectorSet::new(list, directory)).collect(),
                 exempt: SelectorSet::new(&rule.exempt_selectors, directory),
                 deny: SelectorSet::new(&rule.deny_selectors, directory),
@@ -44,13 +56,26 @@ impl RuleSelectors {
     pub(super) fn has_path_selector_under(&self, directory: &str, comparison: PathComparison) -> bool {
         let sets = self.include.iter().chain([&self.exempt, &self.deny]);
         let mut paths = sets.flat_map(|set| &set.paths).map(|path| comparison.fold(path));
-        paths.any(|path| {
-            path.strip_prefix(directory)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        })
+        self.target_conditions()
+            .any(|entry| entry.may_differ_under(directory, comparison))
+            || paths.any(|path| {
+                path.strip_prefix(directory)
+                    .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            })
+    }
+
+    /// Returns the entries of `matches` that depend on the path or the method.
+    pub(super) fn target_conditions(&self) -> impl Iterator<Item = &MatchEntry> {
+        self.conditions
+            .iter()
+            .flat_map(|list| &list.entries)
+            .filter(|entry| entry.restricts_target)
     }
 
     fn evaluate(&self, subject: &RequestAttrs<'_>) -> RuleMatch {
+        if !self.conditions.iter().all(|list| list.matches(subject)) {
+            return RuleMatch::NotSelected;
+        }
         RuleMatch::evaluate(self.include.iter(), &self.exempt, &self.deny, |list| {
             Some(list.matches(subject))
         })
@@ -98,6 +123,7 @@ impl SelectorSet {
             || self.matches_path(subject.path)
             || self.other_selectors.iter().any(|selector| match selector {
                 RuleSelector::RequestAttribute(_) => false,
+                RuleSelector::Addresses(file) => file.contains(subject.client_ip),
                 RuleSelector::Claim { name, value } => caller.is_some_and(|it| it.has_claim(name, value)),
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
                 RuleSelector::LlmModel(pattern) => model.is_some_and(|model| is_model_match(pattern, model)),

@@ -62,14 +62,15 @@ pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, que
         && parameters.all(|parameter| matches_query(parameter, query))
 }
 
-fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
+/// Tests each line of the header with the condition's name.
+pub(crate) fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
     let mut lines = headers.get_all(&condition.name).iter();
     lines.any(|line| condition.value.accepts(line.as_bytes()))
 }
 
 /// Tests the first query parameter with the condition's name. Parameters are form-decoded (`+` is a space), and copied only if
 /// they need decoding.
-fn matches_query(condition: &QueryMatch, query: &str) -> bool {
+pub(crate) fn matches_query(condition: &QueryMatch, query: &str) -> bool {
     let mut parameters = form_urlencoded::parse(query.as_bytes());
     let first = parameters.find(|(name, _)| *name == condition.name);
     first.is_some_and(|(_, value)| condition.value.accepts(value.as_bytes()))

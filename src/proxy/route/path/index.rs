@@ -15,8 +15,10 @@ pub(crate) struct PathIndex {
     pub(super) tables: Vec<FoldedTable>,
     /// `routing.tolerant_upstreams`.
     pub(super) is_tolerant: bool,
-    /// Whether a route or a selector is written with encoded punctuation.
+    /// Whether a route, a rule or a selector is written with encoded punctuation.
     pub(super) has_encoded_paths: bool,
+    /// Whether the `matches` of any rule depend on the path or the method.
+    pub(super) has_rule_targets: bool,
 }
 
 /// The routes and `path:` selectors, by their folded paths under one comparison.
@@ -74,10 +76,15 @@ impl PathIndex {
             .selector_paths()
             .iter()
             .any(|path| decoding.fold(path) != *path);
+        let rule_matches = || config.limits.rules.iter().flat_map(|rule| &rule.matches);
         Self {
             tables,
+            has_rule_targets: rule_matches()
+                .any(|one| one.path != PathMatch::default() || !one.methods.is_empty()),
             is_tolerant,
-            has_encoded_paths: has_encoded_routes || has_encoded_selectors,
+            has_encoded_paths: has_encoded_routes
+                || has_encoded_selectors
+                || rule_matches().any(|one| one.path.folded(decoding) != one.path),
         }
     }
 

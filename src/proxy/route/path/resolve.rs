@@ -7,12 +7,12 @@ use std::cmp::Reverse;
 
 use http::Method;
 use weir_auth::{AuthConfig, TokenPolicy};
-use weir_config::request::path::{PathSyntax, RawPath, RequestPath, with_leading_slash};
+use weir_config::request::path::{PathComparison, PathSyntax, RawPath, RequestPath, with_leading_slash};
 use weir_config::{Changes, PathChange, PathMatch, RouteAction, RouteConfig};
 use weir_core::IdentityHasher;
 
 use super::readings::{AmbiguousPath, Reading, Readings, RouteTable, Spelling, last_parameter};
-use crate::rate_limit::charge::{ChargePlan, ReadingPlan};
+use crate::rate_limit::charge::{ChargePlan, ReadingPlan, TargetReading};
 use crate::route::destination::Destination;
 use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::MatchedRoute;
@@ -197,8 +197,44 @@ impl<'c> Resolver<'_, 'c> {
             .iter()
             .any(|it| (it.matched.route, it.selector) != expected)
             || self.counted_method() != self.method
+            || (self.table.index.has_rule_targets && self.targets(serving.matched.route).len() > 1)
             || (plans.any(ChargePlan::counts_by_path)
                 && self.path.rate_limit_key(self.table.index.is_tolerant) != *self.path.normal())
+    }
+
+    /// Returns the readings that lead to `route` and differ in the `matches` that they meet, or one `None` if no rule has such
+    /// conditions.
+    fn targets(&self, route: usize) -> Vec<Option<TargetReading>> {
+        let index = self.table.index;
+        if !index.has_rule_targets {
+            return vec![None];
+        }
+        let mut syntaxes = Vec::from_iter(
+            self.readings
+                .iter()
+                .filter(|it| it.matched.route == route)
+                .map(|it| it.syntax),
+        );
+        syntaxes.dedup();
+        let mut targets = Vec::new();
+        let mut known = Vec::new();
+        for path in syntaxes.iter().map(|syntax| syntax.read(self.path.normal())) {
+            let has_encoding = index.has_encoded_paths || path.contains('%');
+            for comparison in PathComparison::all(index.is_tolerant).filter(|it| has_encoding || !it.decodes)
+            {
+                for is_tolerant in [false].into_iter().chain(index.is_tolerant.then_some(true)) {
+                    let target = TargetReading::new(self.method, &path, comparison, is_tolerant);
+                    let destinations = self.table.states[route].destinations();
+                    let results =
+                        Vec::from_iter(destinations.flat_map(|to| to.charge_plan.target_results(&target)));
+                    if !known.contains(&results) {
+                        known.push(results);
+                        targets.push(Some(target));
+                    }
+                }
+            }
+        }
+        targets
     }
 
     fn counted_method(&self) -> &Method {
@@ -232,15 +268,23 @@ impl<'c> Resolver<'_, 'c> {
                 limited.push(one);
             }
         }
+        let limited = Vec::from_iter(
+            limited
+                .iter()
+                .flat_map(|one| self.targets(one.0).into_iter().map(move |target| (one, target))),
+        );
         for destination in route.destinations_mut() {
-            let plans = limited.iter().map(|(index, selector, key)| ReadingPlan {
-                plan: counterpart(&self.table.states[*index], destination)
-                    .charge_plan
-                    .clone(),
-                selector_path: selector.cloned(),
-                key_path: key.clone(),
-                method: self.counted_method().clone(),
-            });
+            let plans = limited
+                .iter()
+                .map(|((index, selector, key), target)| ReadingPlan {
+                    target: target.clone(),
+                    plan: counterpart(&self.table.states[*index], destination)
+                        .charge_plan
+                        .clone(),
+                    selector_path: selector.cloned(),
+                    key_path: key.clone(),
+                    method: self.counted_method().clone(),
+                });
             let plans = plans.collect();
             destination.charge_plan.combine(plans, hasher);
         }

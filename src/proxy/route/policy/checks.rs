@@ -70,6 +70,10 @@ impl PolicyChecks {
         })
     }
 
+    pub(crate) fn has_cors(&self) -> bool {
+        self.cors.is_some()
+    }
+
     /// Adds the checks of `other` that can reject a request.
     pub(crate) fn add_restrictions_of(&mut self, other: &Self) {
         self.ip_restrictions.extend_from_slice(&other.ip_restrictions);

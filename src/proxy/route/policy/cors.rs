@@ -105,6 +105,16 @@ pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
         && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
+/// Lets scripts read the headers `added` of `response`, besides those that it already exposes.
+pub(crate) fn expose_headers(added: &HeaderMap, response: &mut HeaderMap) {
+    let known = response
+        .get_all(ACCESS_CONTROL_EXPOSE_HEADERS)
+        .iter()
+        .filter_map(|line| line.to_str().ok());
+    let all = join_names(known.chain(added.keys().map(HeaderName::as_str)));
+    response.insert(ACCESS_CONTROL_EXPOSE_HEADERS, all);
+}
+
 fn matches_origin(condition: &OriginMatch, origin: &HeaderValue) -> bool {
     match condition {
         OriginMatch::Exact(exact) => origin.as_bytes().eq_ignore_ascii_case(exact.as_bytes()),

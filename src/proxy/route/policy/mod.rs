@@ -7,5 +7,5 @@
 
 pub(crate) mod authentication;
 pub(crate) mod checks;
-mod cors;
+pub(crate) mod cors;
 mod session_cookie;

@@ -23,7 +23,7 @@ const SOURCE_BYTES_MAX: usize = 1024;
 #[derive(Clone)]
 pub struct Pattern {
     /// The literal prefix of every matching text, which quickly rules out most texts.
-    literal_prefix: Box<str>,
+    pub(super) literal_prefix: Box<str>,
     ignores_case: bool,
     compiled: Arc<CompiledPattern>,
 }

@@ -118,6 +118,25 @@ pub(crate) fn read_route(
     })
 }
 
+/// Reads the list `matches` of a rule or a plan, which is empty if the key is absent.
+pub(crate) fn read_rule_matches(
+    section: &mut Section<'_>,
+    routing: RoutingConfig,
+    report: &ErrorCollector,
+) -> Vec<RouteMatch> {
+    RouteReader { routing, report }.read_match_list(section, |reader, section| {
+        // An empty condition would extend a plan to all requests, or apply a rule to none.
+        for key in ["methods", "headers", "query", "path_regex"] {
+            if section.peek(key).is_some_and(|node| {
+                node.value != Value::Null && (node.is_empty() || node.as_text() == Some(""))
+            }) {
+                section.reject(key, "must not be empty", "add a condition, or remove the key");
+            }
+        }
+        reader.read_conditions(section)
+    })
+}
+
 /// The shared context for reading the parts of a route.
 #[derive(Clone, Copy)]
 struct RouteReader<'r> {
@@ -148,17 +167,27 @@ impl RouteReader<'_> {
         let mut own_keys = PATH_KEYS.iter().chain(&MATCH_CONDITION_KEYS);
         let has_own = own_keys.any(|key| section.has(key));
         let own = self.read_route_match(section);
-        let listed = section.sections("matches");
+        let listed = self.read_match_list(section, Self::read_route_match);
         if !section.has("matches") {
             return vec![own];
         }
-        section.require_elements("matches", "add at least one match, or remove the key");
         let at = section.locate("matches");
         if has_own {
             let problem = "`matches` cannot be combined with match conditions on the route itself";
             self.report
                 .error(&at, problem, "move the conditions into `matches`");
         }
+        listed
+    }
+
+    fn read_match_list(
+        self,
+        section: &mut Section<'_>,
+        read_match: fn(Self, &mut Section<'_>) -> RouteMatch,
+    ) -> Vec<RouteMatch> {
+        let listed = section.sections("matches");
+        section.reject_empty_list("matches", "add at least one match, or remove the key");
+        let at = section.locate("matches");
         check_count(self.report, &at, listed.len(), MATCHES_MAX, "matches");
         for one in section.peek("matches").into_iter().flat_map(Node::elements) {
             if one.value == Value::Null && !listed.is_empty() {
@@ -168,7 +197,7 @@ impl RouteReader<'_> {
             }
         }
         let read = |mut section: Section<'_>| {
-            let found = self.read_route_match(&mut section);
+            let found = read_match(self, &mut section);
             section.finish();
             found
         };
@@ -176,6 +205,14 @@ impl RouteReader<'_> {
     }
 
     fn read_route_match(self, section: &mut Section<'_>) -> RouteMatch {
+        let conditions = self.read_conditions(section);
+        RouteMatch {
+            priority: section.read(&keys::PRIORITY),
+            ..conditions
+        }
+    }
+
+    fn read_conditions(self, section: &mut Section<'_>) -> RouteMatch {
         section.reject_null(&["methods", "headers", "query"]);
         let slashes = self.routing.escaped_slashes;
         let exact = section.value("path", exact_path_parser(slashes));
@@ -197,7 +234,7 @@ impl RouteReader<'_> {
             headers: headers.map(|(name, value)| HeaderMatch { name, value }).collect(),
             query: query.map(|(name, value)| QueryMatch { name, value }).collect(),
             scheme: section.optional_value("scheme", parse_scheme),
-            priority: section.read(&keys::PRIORITY),
+            priority: 0,
         }
     }
 
