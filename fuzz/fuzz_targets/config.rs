@@ -2,9 +2,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_config::Config;
+use weir_config::{AddressFile, Config};
 
 fuzz_target!(|text: &str| {
+    let _ = AddressFile::parse("addresses.txt", text);
     match Config::from_yaml("w.yaml", text) {
         Ok(config) => assert_reads_back(&config),
         Err(errors) => {

@@ -7,6 +7,7 @@ mod identities;
 mod limit_kinds;
 mod listeners;
 mod llm;
+mod matches;
 mod messages;
 mod options;
 mod ratelimit;

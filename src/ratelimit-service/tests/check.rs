@@ -475,3 +475,14 @@ async fn descriptors_report_the_lists_that_do_not_apply_to_them() {
         .await;
     assert!(called.problems_text().contains("`limits.exempt` to descriptors"));
 }
+
+#[tokio::test]
+async fn a_check_meets_the_matches_of_only_the_rule_or_plan_that_it_names() {
+    let rules = "rules:\n- {name: a, by: all, one_of: g, matches: [{path: /a}], windows: 2/year}\n\
+                 - {name: b, by: all, one_of: g, windows: 3/year, overrides: [{name: p, matches: [{path: /p}], windows: 4/year}]}\n";
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
+    for (rule, limit) in [("a", 2), ("b", 3), ("b/p", 4)] {
+        let (_, answer) = service.get_json(&format!("/v1/check?rule={rule}")).await;
+        assert_eq!(answer["limit"], limit, "{answer}");
+    }
+}

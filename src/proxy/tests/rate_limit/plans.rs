@@ -5,7 +5,7 @@ use crate::tests::*;
 
 pub(crate) const JWT_SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-fn start_gateway_with_rules(rules: &str) -> Gateway {
+pub(super) fn start_gateway_with_rules(rules: &str) -> Gateway {
     let yaml = format!(
         "node_id: n1\nlisten: 127.0.0.1:0\nall_routes: {{auth: {{from: jwt}}}}\nconsumers:\n\
          - {{name: one, groups: [paid, red], tokens: [{{issuer: one, audience: api, secret: {JWT_SECRET}}}]}}\n\
@@ -24,7 +24,7 @@ pub(crate) fn bearer_header(issuer: &str, claims: &str) -> String {
     format!("Authorization: Bearer {}", signed_jwt(JWT_SECRET, &claims))
 }
 
-async fn count_admitted(gateway: &Gateway, path: &str, fields: &str) -> usize {
+pub(super) async fn count_admitted(gateway: &Gateway, path: &str, fields: &str) -> usize {
     let mut count = 0;
     while count < 20 && send_get(gateway, path, fields).await.status() == 200 {
         count += 1;

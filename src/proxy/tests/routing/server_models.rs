@@ -219,16 +219,20 @@ fn config_yaml(routes: &[Route], is_tolerant: bool) -> String {
     yaml
 }
 
-#[tokio::test]
-async fn a_request_is_served_exactly_if_it_satisfies_the_restrictions_of_all_readings() {
-    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+async fn spawn_target_echo() -> MockUpstream {
+    MockUpstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.read_head().await {
             let target = request.head.split(' ').nth(1).unwrap();
             peer.send(&format!("HTTP/1.1 204 No Content\r\nX-Target: {target}\r\n\r\n"))
                 .await;
         }
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn a_request_is_served_exactly_if_it_satisfies_the_restrictions_of_all_readings() {
+    let upstream = spawn_target_echo().await;
     let mut combined = 0;
     let mut rejected = 0;
     for seed in 0..60 {
@@ -298,4 +302,53 @@ async fn a_request_is_served_exactly_if_it_satisfies_the_restrictions_of_all_rea
         }
     }
     assert!(combined > 300 && rejected > 500, "{combined} {rejected}");
+}
+
+#[tokio::test]
+async fn a_request_counts_under_exactly_the_plans_that_its_readings_match() {
+    let upstream = spawn_target_echo().await;
+    let mut combined = 0;
+    for seed in 0..36 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let is_tolerant = seed / 12 == 0;
+        let (key, text) = CONDITIONS[seed as usize % CONDITIONS.len()];
+        let matches = format!("matches: [{{{key}: '{text}'}}]");
+        let gateway = Gateway::start(
+            upstream.address,
+            &format!(
+                "routing: {{tolerant_upstreams: {is_tolerant}}}\nrules:\n- {{name: a, {matches}, windows: 999/day}}\n\
+             - {{name: b, windows: 999/year, overrides: [{{name: p, {matches}, windows: 999/month}}]}}"
+            ),
+        );
+        let mut client = gateway.connect().await;
+        for _ in 0..120 {
+            let path = random_path(rng);
+            let method = *["GET", "HEAD"].choose(rng).unwrap();
+            client
+                .send(&format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .await;
+            let response = with_timeout(client.read_head()).await.unwrap();
+            let Some(target) = response.header("x-target") else {
+                assert!(path.contains('.'), "seed {seed}: {path}");
+                client = gateway.connect().await;
+                continue;
+            };
+            let results: BTreeSet<_> = Server::distinct(is_tolerant, &target)
+                .map(|server| {
+                    server
+                        .restriction(&[((key, text), Restriction::Open)], method, &target)
+                        .is_some()
+                })
+                .collect();
+            let counted = ["day", "month", "year"]
+                .map(|period| response.header(&format!("x-ratelimit-limit-{period}")).is_some());
+            assert_eq!(
+                counted,
+                [true, true, false].map(|it| results.contains(&it)),
+                "seed {seed}: {method} {path} with {matches}"
+            );
+            combined += results.len() - 1;
+        }
+    }
+    assert!(combined > 100, "{combined}");
 }

@@ -1,0 +1,74 @@
+//! Headers and denials from templates.
+
+use crate::tests::auth::jwt::send_get;
+use crate::tests::*;
+
+#[tokio::test]
+async fn templates_describe_the_tightest_quota_and_replace_other_headers() {
+    // This upstream sends `X-End`.
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(
+        upstream.address,
+        "rules:\n- {name: wide, windows: 9/year, concurrent: 1, headers: &h {X-End: '{rule} {used}/{limit} {x}', \
+         RateLimit-Limit: '{limit}', X-Wait: '{retry_after}'}}\n\
+         - {name: narrow, windows: 2/year, headers: *h}\n- {name: standard, windows: 50/year}",
+    );
+    for (status, expected) in [
+        (200, "narrow 1/2 {x}"),
+        (200, "narrow 2/2 {x}"),
+        (429, "narrow 2/2 {x}"),
+    ] {
+        let response = send_get(&gateway, "/", "").await;
+        let found =
+            ["x-end", "ratelimit-limit", "x-ratelimit-limit-year"].map(|name| response.header(name).unwrap());
+        assert_eq!(response.status(), status);
+        assert_eq!(found, [expected, "2", "50"]);
+        assert_eq!(response.header("x-wait"), response.header("retry-after"));
+        assert_eq!(response.header("x-wait").is_some(), status == 429);
+    }
+}
+
+#[tokio::test]
+async fn a_denial_by_concurrency_reports_the_quota_and_cors_exposes_it() {
+    let upstream =
+        MockUpstream::spawn(|mut peer, _| async move { while peer.fill_read_buffer().await {} }).await;
+    let gateway = Gateway::start(
+        upstream.address,
+        "all_routes: {cors: {origins: '*', exposed_headers: X-Own}}\n\
+         rules: [{name: r, windows: 9/year, concurrent: 1, headers: {X-Left: '{remaining}/{limit}'}}]",
+    );
+    let mut first = gateway.connect().await;
+    first.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    eventually("the slot is taken", async || upstream.connection_count() == 1).await;
+    let response = send_get(&gateway, "/", "Origin: http://b").await;
+    let found =
+        ["x-left", "retry-after", "access-control-expose-headers"].map(|name| response.header(name).unwrap());
+    assert_eq!(found, ["8/9", "1", "x-own,retry-after,x-left"]);
+}
+
+#[tokio::test]
+async fn values_are_escaped_for_the_content_type_and_other_braces_stay() {
+    let upstream = MockUpstream::spawn_echo().await;
+    for (content_type, id) in [
+        ("application/problem+json", r"a\u0022\u003c\u007brule\u007d"),
+        (
+            "text/HTML; charset=utf-8",
+            "a&#x0022;&#x003c;&#x007b;rule&#x007d;",
+        ),
+        ("text/plain", "a\"<{rule}"),
+    ] {
+        let gateway = Gateway::start(
+            upstream.address,
+            &format!(
+                "proxy:\n  trusted_proxies: 127.0.0.1\nrules: [{{name: r, windows: 1/year, \
+             denied: {{message: slow, content_type: '{content_type}', template: 'p {{é: {{limit}}}} {{request_id}}{{'}}}}]"
+            ),
+        );
+        assert_eq!(send_get(&gateway, "/", "").await.status(), 200);
+        let response = send_get(&gateway, "/", "X-Request-Id: a\"<{rule}").await;
+        assert_eq!(response.body_text(), format!("p {{é: 1}} {id}{{"));
+        assert_eq!(response.header("ratelimit-limit").unwrap(), "1");
+        let grpc = send_get(&gateway, "/", "Content-Type: application/grpc").await;
+        assert_eq!(grpc.header("grpc-message").unwrap(), "slow");
+    }
+}
