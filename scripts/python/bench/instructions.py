@@ -57,6 +57,14 @@ class Load:
     status: str = "2xx"
 
 
+def matching_rules(count: int) -> Features:
+    """Each rule tests the method, the path and a regular expression. Only the last one applies. Weir only."""
+    agents = [*(f"(?i).*bot{n}.*" for n in range(1, count)), "h2load.*"]
+    matches = [{"methods": ["GET"], "path_prefix": PATH, "headers": {"user-agent": {"regex": one}}} for one in agents]
+    rules = [{"name": f"r{n}", "matches": [one], "windows": WINDOWS} for n, one in enumerate(matches)]
+    return Features(weir={"rules": rules})
+
+
 CASES = {
     "h1": Load("HTTP/1.1, 1 connection"),
     "h2": Load("HTTP/2 over TLS 1.3, 1 connection", http2=True),
@@ -71,6 +79,8 @@ CASES = {
     "post": Load("4 KiB POST, 64 connections", connections=64, upload_bytes=4096),
     "denied": Load("Denied requests, 64 connections", connections=64, features=lambda: DENYING, status="4xx"),
     "close": Load("A connection per request, 64 at a time", connections=64, options=headers("Connection: close")),
+    "matches-10": Load("10 rules with `matches`, 1 connection", features=lambda: matching_rules(10)),
+    "matches-100": Load("100 rules with `matches`, 1 connection", features=lambda: matching_rules(100)),
 }
 
 # For each metric, the cost of each function per request.
@@ -97,6 +107,8 @@ def main() -> int:
     totals: dict[str, dict[str, dict[str, int]]] = {}
     with stopped_after(upstream):
         for name, case in itertools.product(args.contestants, args.cases):
+            if name != "weir" and case.startswith("matches-"):
+                continue
             directory = Path(tempfile.mkdtemp(prefix=f"callgrind.{name}.", dir=log_directory()))
             with ExitStack() as stack:
                 contestant = start(stack, name, address, cpu, CASES[case].features(), callgrind.command(directory))

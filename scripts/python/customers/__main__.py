@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import sys
 
-from . import keys, many_keys, recipes, scale
+from . import keys, many_keys, policies, recipes, scale
 
 PARTS = {
     "recipes": recipes.run,
+    "policies": policies.run,
     "keys": keys.run,
     "many-keys": many_keys.run,
     "usage": scale.usage,
