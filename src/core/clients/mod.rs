@@ -7,10 +7,11 @@
 //! - `rule_settings`, `overridden_rules`: the settings of each rule, and the rules that have overrides.
 //! - `operations`: [`Clients`], which reads and writes records in terms of the active rules.
 //! - `sync`: sends the change log to peers.
-//! - `key_names`, `denied_keys`: the clients that this node saw and denied.
+//! - `key_names`, `denied_keys`, `demand`: the clients that this node saw and denied, and the busiest ones.
 //! - `peer_query`: describes unreplicated state to a peer that asks for it.
 //! - `meter`, `usage_recording`: the rows of usage reports, and the counting of hits in them.
 
+mod demand;
 pub(crate) mod denied_keys;
 pub(crate) mod key_names;
 mod meter;
@@ -31,7 +32,7 @@ pub use self::key_names::KeyNames;
 pub use self::meter::RequestTally;
 pub(crate) use self::meter::UsageMeter;
 pub use self::operations::{Clients, TooManyOverrides};
-pub use self::peer_query::{KeyDenials, KeyLoad, PeerReply, SurveyQuery, hash_search_term};
+pub use self::peer_query::{KeyDenials, KeyLoad, PeerReply, SurveyExtension, SurveyQuery, hash_search_term};
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub(crate) use self::rule_settings::{ClientRules, looks_like_credential};
 pub use self::rule_settings::{family_id, tier_id};

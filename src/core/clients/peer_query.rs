@@ -3,6 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use siphasher::sip128::SipHasher24;
 use weir_rules::{Hits, KeyHash, UnixMillis};
@@ -33,6 +36,8 @@ pub struct SurveyQuery {
     pub top_key_count: u16,
     /// An override to apply before answering.
     pub new_override: Option<(OverrideKind, Override)>,
+    /// A query for recent denials or peaks.
+    pub extension: SurveyExtension,
 }
 
 /// One node's reply to a query.
@@ -52,7 +57,54 @@ pub struct PeerReply {
     pub denials: Vec<KeyDenials>,
     /// The load of the queried keys, followed by that of the busiest keys.
     pub key_loads: Vec<KeyLoad>,
+    /// The answer to the query's extension; empty if the node does not support it.
+    pub extension: SurveyExtension,
 }
+
+/// An optional value at the end of a query or reply. Versions up to 0.5.0 ignore it, and send none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SurveyExtension(Vec<u8>);
+
+impl SurveyExtension {
+    /// Encodes `value`.
+    #[must_use]
+    pub fn new(value: &impl Encode) -> Self {
+        Self(encode(value))
+    }
+
+    /// Decodes the value. Returns `None` if it is absent or malformed.
+    #[must_use]
+    pub fn value<T: Decode<()>>(&self) -> Option<T> {
+        decode(&self.0)
+    }
+
+    /// Returns the length of the encoded value.
+    #[must_use]
+    pub fn encoded_bytes(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl Encode for SurveyExtension {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            self.0.encode(encoder)
+        }
+    }
+}
+
+impl<C> Decode<C> for SurveyExtension {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        match Vec::decode(decoder) {
+            Err(DecodeError::UnexpectedEnd { .. }) => Ok(Self::default()),
+            bytes => bytes.map(Self),
+        }
+    }
+}
+
+bincode::impl_borrow_decode!(SurveyExtension);
 
 /// The denials of one key by one limit on one node.
 #[derive(Clone, Copy, Debug, Encode, Decode)]

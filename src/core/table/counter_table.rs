@@ -11,6 +11,7 @@ use weir_rules::{CompanionKind, Hits, KeyHash, RuleId, SyncMode, UnixMillis, Win
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
 use super::companions::CompanionRowsInUse;
 use super::policies::Policies;
+use super::rows::busiest::{BusiestWindows, ClientHits};
 use super::rows::{InsertError, Insertion, LocatedRow, PendingRow, Rows};
 use super::schedule::{PolicySchedule, RowRole, WindowPolicy};
 use super::storage::group::{GroupCreationCause, RowGroup};
@@ -314,6 +315,23 @@ impl CounterTable {
     /// Returns the counts of events in which a capacity limit reduced accuracy.
     pub(crate) fn capacity_losses(&self) -> &CapacityLosses {
         self.rows.capacity_losses()
+    }
+
+    /// Returns the busiest of the rows that were removed since the last call.
+    pub(crate) fn take_busiest_removed_rows(&self) -> BusiestWindows {
+        self.rows.removed.take()
+    }
+
+    /// Scans the table for the busiest rows of `rule`.
+    pub(crate) fn busiest_live_rows(&self, rule: RuleId) -> BusiestWindows {
+        let mut windows = BusiestWindows::new();
+        self.rows.visit_slot_range(0, u32::MAX, |row| {
+            if let Some(row) = self.rows.read(row).filter(|row| row.group.rule == rule) {
+                let hits = ClientHits::new(&row.group, row.key, row.counts);
+                windows.entry((rule, row.group.window)).or_default().add(hits);
+            }
+        });
+        windows
     }
 
     /// Returns the table's totals for metrics.

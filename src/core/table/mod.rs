@@ -4,7 +4,7 @@
 //! for a lock. It knows nothing of pools, clients or waiting requests. In reading order:
 //!
 //! - `storage`: the memory layout, and the atomic admission rule of one row.
-//! - `rows`: lookup, creation and eviction.
+//! - `rows`: lookup, creation and eviction, and the busiest of the removed rows.
 //! - `counter_table`: [`CounterTable`], and the operations of a decision. The modules below add theirs.
 //! - `replication`: the operations of the gossip thread.
 //! - `view`, `capacity_loss`: read-only views, and the events in which a full table costs accuracy.
@@ -30,6 +30,7 @@ pub(crate) mod tokens;
 mod view;
 
 pub use self::counter_table::CounterTable;
+pub use self::rows::busiest::{BusiestRows, BusiestWindows, ClientHits};
 pub(super) use self::rows::{Backoff, InsertError};
 pub(crate) use self::view::RowWatcher;
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};

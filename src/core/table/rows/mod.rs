@@ -27,6 +27,7 @@
 //! evicted count, a thread whose scan found no entry sees that record. All code that assigns tokens checks
 //! [`Rows::may_have_tokens`] first.
 
+pub(super) mod busiest;
 mod eviction;
 mod reset_filter;
 
@@ -44,6 +45,7 @@ use super::storage::index::{BucketPair, EntryPosition, RowIndex};
 use super::storage::slot::{AdmitResult, CountMode, RowAdmitRequest, RowCounts, Slot, SlotState};
 use super::storage::slot_array::SlotArray;
 use super::view::{RowRef, RowWatcher};
+use busiest::RemovedRows;
 use eviction::UnreservedRow;
 use reset_filter::ResetFilter;
 
@@ -55,6 +57,7 @@ pub(super) struct Rows {
     changed_rows: ChangedSlotList,
     reset_filter: ResetFilter,
     pub(super) watcher: Arc<dyn RowWatcher>,
+    pub(super) removed: Box<RemovedRows>,
     /// The number of rows that are live or being created.
     live_count: AtomicU32,
     /// The number of live rows of usage reports.
@@ -104,6 +107,7 @@ impl Rows {
             changed_rows: ChangedSlotList::new(),
             reset_filter: ResetFilter::new(rows),
             watcher,
+            removed: Box::default(),
             live_count: AtomicU32::new(0),
             meter_count: AtomicU32::new(0),
             rows_max: rows,
@@ -517,6 +521,9 @@ impl Rows {
             self.meter_count.fetch_sub(1, Relaxed);
         }
         self.index.clear_entry(position);
+        if !keeps_count {
+            self.removed.record(group, group.key_of(fingerprint), counts);
+        }
         group.release_row();
         true
     }

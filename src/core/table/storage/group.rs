@@ -30,6 +30,8 @@ pub(crate) struct RowGroup {
     /// Whether the newest row was created in local mode.
     is_local_mode: AtomicBool,
     has_bounded_mode_rows: AtomicBool,
+    /// A removed row with at most this many hits is not among the busiest of the window.
+    pub(crate) omitted_hits_max: AtomicU64,
 }
 
 const CLOSED_GROUP_SENTINEL: u32 = u32::MAX;
@@ -47,6 +49,7 @@ impl RowGroup {
             is_local_mode: AtomicBool::new(false),
             // Reset rows are pinned like bounded ones, so that they last as long as the counts that they reset.
             has_bounded_mode_rows: AtomicBool::new(rule == RuleId::RESETS),
+            omitted_hits_max: AtomicU64::new(0),
         }
     }
 
