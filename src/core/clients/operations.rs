@@ -62,25 +62,33 @@ impl<'l> Clients<'l> {
         self.store().has_client_tracking_rules.store(tracks_any, Relaxed);
         let client_rules = ClientRules::new(&rules, traits);
         self.limiter.update_rule_table(|source, table| {
+            let client_rules = self.client_rules(client_rules);
+            source.request_periods.clone_from(&client_rules.request_periods);
             let (rules, starts) = source.replace_configured_rules(rules, from);
-            table.with_rules(rules, &starts, self.client_rules(client_rules))
+            table.with_rules(rules, &starts, client_rules)
         });
         self.refresh_override_lookups();
     }
 
-    /// Updates the rule table so that decisions consult overrides for exactly the rules that have any. Call it after merging
-    /// records.
+    /// Updates the rule table so that decisions consult overrides for exactly the rules that have any, and so that each
+    /// recorded period has its hidden rule. Call it after merging records.
     pub fn refresh_override_lookups(self) {
         let is_outdated = || {
             let (store, table) = (self.store(), self.limiter.table());
             store.limits.overridden_rules.in_use() != table.client_rules.families_with_limit_overrides
                 || store.bans.overridden_rules.in_use() != table.client_rules.families_with_bans
+                || self.request_periods() != table.client_rules.request_periods
         };
         // A merge that runs during this update compares against the previous table, and may skip its own update. So check
         // again.
         while is_outdated() {
-            self.limiter.update_rule_table(|_, table| {
-                table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
+            self.limiter.update_rule_table(|source, table| {
+                let client_rules = self.client_rules(ClientRules::clone(&table.client_rules));
+                if client_rules.request_periods == source.request_periods {
+                    return table.with_client_rules(client_rules);
+                }
+                let (rules, starts) = source.replace_request_periods(client_rules.request_periods.clone());
+                table.with_rules(rules, &starts, client_rules)
             });
         }
     }
@@ -121,6 +129,7 @@ impl<'l> Clients<'l> {
         Arc::new(ClientRules {
             families_with_limit_overrides: self.store().limits.overridden_rules.in_use(),
             families_with_bans: self.store().bans.overridden_rules.in_use(),
+            request_periods: self.request_periods(),
             ..rules
         })
     }

@@ -36,7 +36,7 @@ pub struct SurveyQuery {
     pub top_key_count: u16,
     /// An override to apply before answering.
     pub new_override: Option<(OverrideKind, Override)>,
-    /// A query for recent denials or peaks.
+    /// A query for recent denials, peaks or counters.
     pub extension: SurveyExtension,
 }
 
@@ -153,7 +153,8 @@ impl SurveyQuery {
     pub fn matches(&self, name: &str) -> bool {
         let is_wanted = |text: &str| self.search_term_hashes.contains(&hash_search_term(text));
         let key_parts = name.split(KEY_PART_SEPARATOR);
-        let mut parts = key_parts.flat_map(|part| part.split(", credential "));
+        let parts = key_parts.flat_map(|part| part.split(", credential "));
+        let mut parts = parts.chain(super::named_limits::split_client_name(name).map(|(_, key)| key));
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
@@ -217,6 +218,9 @@ impl Clients<'_> {
         if let Some((kind, record)) = &query.new_override {
             reply.is_override_rejected = !self.merge_override(*kind, record.clone(), now);
         }
+        reply.extension = self
+            .answer_counter_query(&query.extension, now)
+            .unwrap_or_default();
         if !query.search_term_hashes.is_empty() {
             let keys = self.limiter.names().find(|name| query.matches(name));
             let first_keys = keys.iter().take(SurveyQuery::REPLY_ENTRIES_MAX.into());

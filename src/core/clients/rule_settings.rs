@@ -19,6 +19,8 @@ pub(crate) struct ClientRules {
     pub(crate) families_with_limit_overrides: BTreeSet<RuleId>,
     /// The [`family_id`]s with an active or recent operator ban.
     pub(crate) families_with_bans: BTreeSet<RuleId>,
+    /// The periods for which hidden rules were added at runtime.
+    pub(super) request_periods: BTreeSet<Period>,
 }
 
 impl ClientRules {

@@ -129,6 +129,14 @@ impl<R: Record> RecordTable<R> {
         shard.range(all).find_map(|(_, entry)| map(&entry.record))
     }
 
+    /// Returns the results of `map` for the records of `key` that were active at their last change or sweep.
+    pub(super) fn map_active_of_key<T>(&self, key: KeyHash, map: impl Fn(&R) -> Option<T>) -> Vec<T> {
+        let all = ClientId::new(RuleId(0), key)..=ClientId::new(RuleId(u64::MAX), key);
+        let shard = read_lock(self.shard(key));
+        let active = shard.range(all).filter(|(_, entry)| entry.is_active);
+        active.filter_map(|(_, entry)| map(&entry.record)).collect()
+    }
+
     pub(super) fn for_each(&self, mut visit: impl FnMut(&R)) {
         for shard in &self.shards {
             read_lock(shard).values().for_each(|entry| visit(&entry.record));

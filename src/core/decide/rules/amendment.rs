@@ -1,9 +1,10 @@
 //! Runtime changes that operators make to rules, on top of the configuration.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use weir_rules::{Rule, RuleId, UnixMillis, WindowLimits};
+use weir_rules::{Period, Rule, RuleId, UnixMillis, WindowLimits};
 
+use crate::clients::add_request_rules;
 use crate::table::schedule::PolicyStart;
 
 /// A runtime change of one rule.
@@ -36,6 +37,8 @@ impl RuleChangeTimes {
 pub(crate) struct RuleInputs {
     configured_rules: Vec<Rule>,
     amendments: BTreeMap<String, Amendment>,
+    /// The periods of callers' limits that need a hidden rule.
+    pub(crate) request_periods: BTreeSet<Period>,
 }
 
 impl RuleInputs {
@@ -44,6 +47,7 @@ impl RuleInputs {
         Self {
             configured_rules: configured,
             amendments: BTreeMap::new(),
+            request_periods: BTreeSet::new(),
         }
     }
 
@@ -82,6 +86,15 @@ impl RuleInputs {
         (rules, times)
     }
 
+    /// Replaces the periods of callers' limits, and returns the rules to activate.
+    pub(crate) fn replace_request_periods(
+        &mut self,
+        periods: BTreeSet<Period>,
+    ) -> (Vec<Rule>, RuleChangeTimes) {
+        self.request_periods = periods;
+        self.replace_amendments(self.amendments.clone())
+    }
+
     /// Returns the windows that were set at runtime, by rule name.
     pub(crate) fn amended_windows(&self) -> Vec<(String, WindowLimits)> {
         let changed = self.amendments.iter();
@@ -105,7 +118,9 @@ impl RuleInputs {
                 ..rule.clone()
             }
         };
-        self.configured_rules.iter().map(amended).collect()
+        let mut rules = self.configured_rules.iter().map(amended).collect();
+        add_request_rules(&mut rules, &self.request_periods);
+        rules
     }
 
     /// Returns when the change takes effect for each window of the amended `rules`.
