@@ -17,7 +17,7 @@ use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, extend_default_timeouts};
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::maxima;
-use crate::model::extensions::ExtraRouteAndConsumerSettings;
+use crate::model::extensions::{ExtraRouteAndConsumerSettings, ExtraRouteSettings};
 use crate::model::replication::BoundedConfig;
 use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
@@ -155,8 +155,9 @@ pub(super) fn read_route(
     let auth = super::consumers::auth::read_auth(&mut section, names, report)
         .unwrap_or_else(|| common.1.auth.clone());
     let passthrough = section.locate("tls_passthrough");
-    if section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA_USAGE) {
-        names.extensions.quota_routes.extend(name.clone());
+    let responds_with_quota =
+        section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA_USAGE);
+    if responds_with_quota {
         let respond = section.section("respond");
         let response_keys = ["status", "body", "content_type"];
         for key in response_keys.into_iter().filter(|key| respond.has(key)) {
@@ -173,16 +174,19 @@ pub(super) fn read_route(
         ..route?
     };
     let default_idle = extend_default_timeouts(&mut route.action, &names.upstream_timeouts);
-    if let Some(idle) = idle.or(default_idle) {
-        names.extensions.idle_timeouts.insert(route.name.clone(), idle);
-    }
     routes::passthrough::check_passthrough(&route, &passthrough, report);
     if llm.is_some() && route.terms.tls_passthrough {
         let problem = "passthrough connections would bypass `llm`";
         report.error(&passthrough, problem, "remove one of them");
     }
-    let llm_route = llm.map(|llm| (route.name.clone(), llm));
-    names.extensions.llm_routes.extend(llm_route);
+    let extra = ExtraRouteSettings {
+        responds_with_quota,
+        idle_timeout: idle.or(default_idle),
+        llm,
+    };
+    if extra != ExtraRouteSettings::default() {
+        names.extensions.routes.insert(route.name.clone(), extra);
+    }
     Some(route)
 }
 

@@ -57,7 +57,7 @@ pub(crate) enum Rejection {
         default_message: Box<str>,
     },
     /// A route with `llm` rejects the request's body or model, with this status and message.
-    InvalidLlmRequest(StatusCode, Box<str>),
+    InvalidBody(StatusCode, Box<str>),
     /// The route has no upstream for the request, and responds with this status.
     NoUpstream(StatusCode),
     /// Forwarding the request to the upstream failed.
@@ -83,9 +83,9 @@ impl Rejection {
             Self::ProtocolViolation(violation) => violation.status(),
             Self::ExpectationFailed => StatusCode::EXPECTATION_FAILED,
             Self::UnsupportedTransferCoding => StatusCode::NOT_IMPLEMENTED,
-            Self::IpRestricted { status, .. }
-            | Self::InvalidLlmRequest(status, _)
-            | Self::NoUpstream(status) => *status,
+            Self::IpRestricted { status, .. } | Self::InvalidBody(status, _) | Self::NoUpstream(status) => {
+                *status
+            }
             Self::Upstream(error) => upstream_status(error),
         }
     }
@@ -93,10 +93,10 @@ impl Rejection {
     /// Returns the metric label, or `None` if the response is not counted as a rejection.
     pub(crate) fn reason(&self) -> Option<RefusalReason> {
         Some(match self {
-            Self::InvalidLlmRequest(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
-            Self::InvalidLlmRequest(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
+            Self::InvalidBody(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
+            Self::InvalidBody(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
             Self::BadRequest(_)
-            | Self::InvalidLlmRequest(..)
+            | Self::InvalidBody(..)
             | Self::ExpectationFailed
             | Self::UnsupportedTransferCoding => RefusalReason::Malformed,
             Self::NoRoute => RefusalReason::NoRoute,
@@ -131,7 +131,7 @@ impl Rejection {
     pub(crate) fn client_message(&self) -> &str {
         match self {
             Self::IpRestricted { default_message, .. } => default_message,
-            Self::InvalidLlmRequest(_, message) => message,
+            Self::InvalidBody(_, message) => message,
             Self::RateLimited(response) => &response.message,
             _ => self.default_message(),
         }
@@ -159,7 +159,7 @@ impl Rejection {
             Self::ExpectationFailed => "unsupported Expect header: only 100-continue is supported",
             Self::UnsupportedTransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
             Self::IpRestricted { .. } => "client IP address not allowed",
-            Self::InvalidLlmRequest(..) => "invalid LLM request",
+            Self::InvalidBody(..) => "invalid LLM request",
             Self::NoUpstream(_) => "no upstream available for this route",
             Self::Upstream(error) => upstream_message(error),
         }

@@ -114,7 +114,7 @@ async fn read_body(
         .min(context.connection.worker().memory().waiting_bytes_max());
     match BufferedBody::read(inbound, context.connection, bytes_max).await {
         Ok(read) => read.ok_or_else(|| context.reject_for_memory()),
-        Err(BodyError::TooLarge) => Err(Rejection::InvalidLlmRequest(
+        Err(BodyError::TooLarge) => Err(Rejection::InvalidBody(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("the request body exceeds {bytes_max} bytes").into(),
         )),

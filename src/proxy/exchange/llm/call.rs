@@ -127,9 +127,9 @@ pub(super) fn unreadable(endpoint: Endpoint, error: LlmRequestError) -> Rejectio
 
 fn unlisted(model: &str) -> Rejection {
     let message = format!("the model `{model}` is not allowed");
-    Rejection::InvalidLlmRequest(StatusCode::FORBIDDEN, message.into())
+    Rejection::InvalidBody(StatusCode::FORBIDDEN, message.into())
 }
 
 pub(super) fn invalid(message: impl Display) -> Rejection {
-    Rejection::InvalidLlmRequest(StatusCode::BAD_REQUEST, message.to_string().into())
+    Rejection::InvalidBody(StatusCode::BAD_REQUEST, message.to_string().into())
 }

@@ -9,12 +9,13 @@
 //! - `prompt`: estimates the input tokens of a request.
 //! - `request`: reads a request body, and edits it to request a usage event.
 //! - `filter`: removes that usage event from the response.
-//! - `string`: finds the end of a JSON string.
+//! - `members`, `string`: find the members of a JSON object, and the end of a string.
 //! - `reference`: the reference implementation for tests and fuzzing.
 
 mod endpoint;
 mod filter;
 mod json;
+mod members;
 mod observed;
 mod prompt;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::ops::Range;
 use thiserror::Error;
 
 use super::endpoint::Endpoint;
-use super::string;
+use super::members::{SyntaxError, for_each_member};
 
 /// The longest model name. The ARNs of Bedrock have up to about 150 bytes.
 pub(crate) const MODEL_NAME_BYTES_MAX: usize = 256;
@@ -63,6 +63,12 @@ pub enum LlmRequestError {
     /// No request to the endpoint can be metered, for this reason.
     #[error("the gateway cannot meter this endpoint, because {0}")]
     Unmeterable(&'static str),
+}
+
+impl From<SyntaxError> for LlmRequestError {
+    fn from(SyntaxError(offset): SyntaxError) -> Self {
+        Self::Syntax(offset)
+    }
 }
 
 impl LlmRequest {
@@ -164,30 +170,19 @@ struct ScannedObject<'j> {
 impl<'j> ScannedObject<'j> {
     /// Scans the JSON object that starts at offset `at` and extends to the end of `json`.
     fn scan(json: &'j [u8], at: usize) -> Result<Self, LlmRequestError> {
-        let mut cursor = Cursor { json, offset: at };
-        cursor.expect(b'{')?;
         let mut object = Self {
             json,
-            start: cursor.offset,
-            is_empty: cursor.consume_if_next(b'}'),
+            start: json.len() - json[at..].trim_ascii_start().len() + 1,
+            is_empty: true,
             inspected_value_ranges: Default::default(),
         };
-        let mut has_more = !object.is_empty;
-        while has_more {
-            cursor.expect(b'"')?;
-            let key = cursor.scan_string()?;
-            cursor.expect(b':')?;
-            object.insert(key, cursor.scan_value()?)?;
-            has_more = cursor.consume_if_next(b',');
-            if !has_more {
-                cursor.expect(b'}')?;
-            }
-        }
-        cursor.peek().map_or(Ok(object), |_| Err(cursor.syntax_error()))
+        for_each_member(json, at, |key, value| object.insert(key, value))?;
+        Ok(object)
     }
 
     /// Records a member. `key` is the range of its name, without the quotes.
     fn insert(&mut self, key: Range<usize>, value: Range<usize>) -> Result<(), LlmRequestError> {
+        self.is_empty = false;
         let written = &self.json[key.clone()];
         let mut name = Cow::Borrowed(written);
         if !written.is_ascii() || written.contains(&b'\\') {
@@ -234,88 +229,4 @@ fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
     let bytes = key.iter().take_while(|byte| **byte != 0);
     let significant = bytes.filter(|byte| !matches!(byte, b'_' | b'-'));
     significant.map(u8::to_ascii_lowercase)
-}
-
-/// Whether each byte value can be skipped: true for the bytes of numbers, literals, separators and whitespace. Comments and
-/// single quotes are not skippable, because they could hide a double quote from the scanner.
-static IS_SKIPPABLE_BYTE: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0_u8);
-    while byte < 128 {
-        table[byte as usize] =
-            is_json_scalar_byte(byte) || byte.is_ascii_whitespace() || matches!(byte, b',' | b':');
-        byte += 1;
-    }
-    table
-};
-
-const fn is_json_scalar_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')
-}
-
-/// A position in a document. `at` never exceeds its length.
-struct Cursor<'j> {
-    json: &'j [u8],
-    offset: usize,
-}
-
-impl Cursor<'_> {
-    fn syntax_error(&self) -> LlmRequestError {
-        LlmRequestError::Syntax(self.offset)
-    }
-
-    /// Advances while `is_skipped` returns true. Returns the next byte without consuming it.
-    fn skip_while(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
-        let rest = &self.json[self.offset..];
-        let skipped = rest.iter().position(|byte| !is_skipped(*byte));
-        self.offset += skipped.unwrap_or(rest.len());
-        self.json.get(self.offset).copied()
-    }
-
-    fn peek(&mut self) -> Option<u8> {
-        self.skip_while(|byte| byte.is_ascii_whitespace())
-    }
-
-    fn consume_if_next(&mut self, byte: u8) -> bool {
-        let is_next = self.peek() == Some(byte);
-        self.offset += usize::from(is_next);
-        is_next
-    }
-
-    fn expect(&mut self, byte: u8) -> Result<(), LlmRequestError> {
-        let is_next = self.consume_if_next(byte);
-        is_next.then_some(()).ok_or(self.syntax_error())
-    }
-
-    /// Advances past the closing quote of a string, and returns the range of its content. The cursor must be just after the
-    /// opening quote.
-    #[inline(always)]
-    fn scan_string(&mut self) -> Result<Range<usize>, LlmRequestError> {
-        let (content, rest) = string::split(&self.json[self.offset..], &mut false);
-        let range = self.offset..self.offset + content.len();
-        self.offset = range.end + usize::from(rest.is_some());
-        rest.map(|_| range).ok_or(self.syntax_error())
-    }
-
-    fn scan_value(&mut self) -> Result<Range<usize>, LlmRequestError> {
-        let (mut next, start, mut depth) = (self.peek(), self.offset, 0_usize);
-        if next.is_some_and(is_json_scalar_byte) {
-            self.skip_while(is_json_scalar_byte);
-            return Ok(start..self.offset);
-        }
-        loop {
-            match next {
-                Some(b'"') => {
-                    self.offset += 1;
-                    self.scan_string()?;
-                }
-                Some(b'{' | b'[') => (self.offset, depth) = (self.offset + 1, depth + 1),
-                Some(b'}' | b']') if depth > 0 => (self.offset, depth) = (self.offset + 1, depth - 1),
-                _ => return Err(self.syntax_error()),
-            }
-            if depth == 0 {
-                return Ok(start..self.offset);
-            }
-            next = self.skip_while(|byte| IS_SKIPPABLE_BYTE[usize::from(byte)]);
-        }
-    }
 }
