@@ -29,6 +29,8 @@ rules:
   - {name: team, route: builds, by: group, for: [group:red, group:blue], windows: 3/day}
   - {name: tokens, route: chat, by: consumer, windows: 2_500/day, hits: {usage: tokens, all: 100}}
   - {name: failed-logins, route: login, by: ip, windows: 3/day, hits: {statuses: [401]}}
+  - {name: account, route: signin, by: "body:email", missing: deny, windows: 2/day, hits: {statuses: [401]}}
+  - {name: tenant, route: tenants, by: "capture:tenant", windows: 2/day}
   - {name: public, route: public, by: ip, windows: 2/day}
   - {name: trial, route: search, by: ip, windows: 2/day, shadow: true}
 
@@ -45,6 +47,8 @@ routes:
   - {name: builds, path_prefix: /builds, upstream: app, auth: on}
   - {name: chat, path: /v1/chat/completions, upstream: llm, auth: on, llm: off}  # the recipe sends no JSON; real clients need `llm: on`
   - {name: login, path_prefix: /login, upstream: app, auth: on}
+  - {name: signin, path_prefix: /signin, methods: [POST], read_body: 64KiB, respond: {status: 401}}  # replace `respond` with your upstream
+  - {name: tenants, path_regex: "/tenants/(?<tenant>[^/]+)(/.*)?", upstream: app}
   - {name: search, path_prefix: /search, upstream: app}
   - {name: public, upstream: app}
 

@@ -45,7 +45,7 @@ mod tests;
 
 pub use downstream::proxy_protocol;
 pub use protocol::http1;
-pub use rate_limit::usage;
+pub use rate_limit::{body as body_field, usage};
 pub use server::proxy::Proxy;
 pub use server::reload::{NextGeneration, ReloadError, Reloader};
 pub use state::shared::ProxyShared;

@@ -26,6 +26,7 @@ pub(crate) struct ExtraRouteSettings {
     pub(crate) responds_with_quota: bool,
     pub(crate) idle_timeout: Option<Duration>,
     pub(crate) llm: Option<LlmConfig>,
+    pub(crate) read_body: Option<u64>,
 }
 
 impl ExtraRouteAndConsumerSettings {
@@ -47,6 +48,12 @@ impl ExtraRouteAndConsumerSettings {
     #[must_use]
     pub fn llm(&self, route: &RouteConfig) -> Option<&LlmConfig> {
         self.routes.get(&route.name)?.llm.as_ref()
+    }
+
+    /// Returns the maximum size of the bodies that `route` reads for its rules, if it has `read_body`.
+    #[must_use]
+    pub fn read_body(&self, route: &RouteConfig) -> Option<u64> {
+        self.routes.get(&route.name)?.read_body
     }
 
     pub(crate) fn extend(&mut self, others: Self) {

@@ -1,7 +1,9 @@
-//! Derives the two request properties that routes and rules compare with the configuration.
+//! Derives the request properties that routes and rules compare with the configuration.
 //!
 //! - `path`: the normalized path.
+//! - `key_value`: the normalized value of a key part.
 //! - `client_ip`: the client address behind trusted proxies.
 
 pub mod client_ip;
+mod key_value;
 pub mod path;

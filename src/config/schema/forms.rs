@@ -69,11 +69,11 @@ impl TextFormat {
     }
 }
 
-/// Returns the part of `selector` that is safe to show. Only the value in `header:NAME=VALUE` is secret, because knowing it can
+/// Returns the part of `selector` that is safe to show. Only the value of a header or body field is secret, because knowing it can
 /// exempt a client from limits.
 fn selector_prefix(selector: &str) -> &str {
-    let is_header = selector.starts_with("header:");
-    let end = selector.find('=').filter(|_| is_header);
+    let is_secret = selector.starts_with("header:") || selector.starts_with("body:");
+    let end = selector.find('=').filter(|_| is_secret);
     end.map_or(selector, |end| &selector[..=end])
 }
 
@@ -277,11 +277,11 @@ pub(crate) static DOLLARS: TextFormat = format(
 )
 .invalid_examples(&["$"]);
 
-pub(crate) static COUNT_BY: TextFormat = format("`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`", r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$")
+pub(crate) static COUNT_BY: TextFormat = format("`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`, `capture:NAME`, `body:FIELD`; join up to four with `+`", r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim|capture|body):[^+]+)(\+|$)){1,4}$")
     .examples(&["header:x-api-key", "claim:sub", "consumer+path"])
     .invalid_examples(&["header:", "ip+", "heather:x"]);
 
-pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `addresses:FILE`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(addresses|consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
+pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `addresses:FILE`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `body:FIELD=VALUE`", "^(private|(addresses|consumer|group|client_cert|model):.+|(header|claim|body):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
     .examples(&[
         "192.0.2.7",
         "10.0.0.0/8",

@@ -10,7 +10,7 @@ use super::consumers::consumer;
 use super::names::{NameRegistry, read_unique_name};
 use super::routes;
 use super::routes::reader::RouteDefaults;
-use super::routes::settings::{IDLE_TIMEOUT, RESPOND_WITH_QUOTA_USAGE};
+use super::routes::settings::{IDLE_TIMEOUT, READ_BODY, RESPOND_WITH_QUOTA_USAGE};
 use super::rules::reachability::check_reachable;
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
@@ -165,6 +165,7 @@ pub(super) fn read_route(
         }
     }
     let idle = section.read_optional(&IDLE_TIMEOUT);
+    let read_body = section.read_optional(&READ_BODY);
     let llm = LlmConfig::read(&mut section, &mut names.upstream_refs, report);
     let upstreams = &mut names.upstream_refs;
     let route = routes::reader::read_route(section, name, common, llm.as_ref(), upstreams, report);
@@ -175,14 +176,17 @@ pub(super) fn read_route(
     };
     let default_idle = extend_default_timeouts(&mut route.action, &names.upstream_timeouts);
     routes::passthrough::check_passthrough(&route, &passthrough, report);
-    if llm.is_some() && route.terms.tls_passthrough {
-        let problem = "passthrough connections would bypass `llm`";
-        report.error(&passthrough, problem, "remove one of them");
+    for (key, is_set) in [("llm", llm.is_some()), ("read_body", read_body.is_some())] {
+        if is_set && route.terms.tls_passthrough {
+            let problem = format!("passthrough connections would bypass `{key}`");
+            report.error(&passthrough, problem, "remove one of them");
+        }
     }
     let extra = ExtraRouteSettings {
         responds_with_quota,
         idle_timeout: idle.or(default_idle),
         llm,
+        read_body,
     };
     if extra != ExtraRouteSettings::default() {
         names.extensions.routes.insert(route.name.clone(), extra);

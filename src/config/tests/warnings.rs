@@ -273,3 +273,38 @@ fn passthrough_that_would_bypass_its_own_route_is_an_error() {
         assert!(errors.contains(expected), "{errors}");
     }
 }
+
+#[test]
+fn a_key_source_that_a_route_lacks_gets_a_warning() {
+    let routes = route_yaml("path_regex: '/t/(?<id>.*)', read_body: 1KiB}, {name: s, upstream: app");
+    for (keys, expected) in [
+        ("route: r, by: 'capture:id+body:a', for: 'body:b=c'", None),
+        ("by: 'capture:id+body:a', missing: skip", None),
+        (
+            "by: 'capture:id'",
+            Some("`capture:id` on route `s`, so requests are counted by IP"),
+        ),
+        (
+            "by: 'capture:di', missing: skip",
+            Some("`capture:di` on any route, so the rule does not apply"),
+        ),
+        (
+            "by: 'body:a', missing: deny",
+            Some("`body:a` on route `s`, so every request is rejected"),
+        ),
+        (
+            "deny: 'body:a=b'",
+            Some("`body:a` on route `s`, so the selector never matches"),
+        ),
+    ] {
+        let found = collect_warnings(&format!(
+            "{BASE_YAML}{STRICT_UPSTREAMS}\n{routes}{}",
+            two_rules_yaml(keys)
+        ));
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{keys}: {found:?}");
+        assert!(
+            found.iter().zip(expected).all(|(one, text)| one.contains(text)),
+            "{found:?}"
+        );
+    }
+}

@@ -55,6 +55,7 @@ fn ignored_settings(config: &Config, route: &RouteConfig) -> Vec<&'static str> {
                 .as_ref()
                 .is_some_and(|auth| !auth.copy_headers.is_empty()),
         ),
+        ("read_body", config.extensions.read_body(route).is_some()),
         ("cors", route.terms.cors.is_some()),
         ("correlation_id", route.terms.correlation_id.is_some()),
         ("session_cookie", route.terms.session_cookie.is_some()),
@@ -105,6 +106,8 @@ pub(super) fn check_limits(config: &Config, warnings: &mut Warnings<'_>) {
             ("concurrent", "the end of a request")
         } else if has_certificate {
             ("client_cert", "the client's certificate")
+        } else if rule.body_fields().next().is_some() {
+            ("body:FIELD", "request bodies")
         } else if rule.reads_model() {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()

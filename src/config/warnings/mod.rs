@@ -7,6 +7,7 @@
 //! - `connections`: TLS passthrough and session cookies.
 //! - `rules`: rules that count other requests than they appear to.
 //! - `templates`: misspelled and ineffective placeholders.
+//! - `key_sources`: captures and body fields that a route does not provide.
 //! - `llm`: rules that miss some LLM requests.
 //! - `forward_auth`: settings that forward auth cannot apply.
 //! - `authentication`: ineffective credential checks.
@@ -26,6 +27,7 @@ mod deployment;
 mod empty;
 mod forward_auth;
 mod headers;
+mod key_sources;
 mod llm;
 mod paths;
 mod precedence;
@@ -57,6 +59,7 @@ impl Config {
         connections::check(self, &mut warnings);
         rules::check(self, &mut warnings);
         templates::check(self, &mut warnings);
+        key_sources::check(self, &mut warnings);
         llm::check(self, &mut warnings);
         forward_auth::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
@@ -106,6 +109,7 @@ impl Config {
     pub fn limit_evasion_warning(&self) -> Option<String> {
         self.first_warning(&[
             headers::check_rules,
+            key_sources::check,
             precedence::check_unconditional,
             deployment::check_trusted_proxies,
         ])

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 
 use weir_admin::TierSelection;
 use weir_auth::Consumer;
-use weir_config::request::path::RequestPath;
 use weir_config::{ClientAttributes, Config, RuleSelector};
 use weir_core::clients::{has_non_client_key, parent_rule_name};
 use weir_core::{
@@ -45,13 +44,7 @@ pub(crate) fn for_each_identity(
         .iter()
         .zip(texts)
         .map(|(part, text)| {
-            part.normalize(text, |path| {
-                let path = RequestPath::try_new(path, config.routing.escaped_slashes).ok()?;
-                Some(
-                    path.rate_limit_key(config.extensions.has_tolerant_upstreams)
-                        .into_owned(),
-                )
-            })
+config.normalize_key_value(part, text)
         })
         .collect();
     let mut combinations = vec![Vec::new()];

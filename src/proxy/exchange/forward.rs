@@ -14,8 +14,8 @@ use hyper::body::Body as _;
 use weir_node::http::grpc::is_grpc;
 
 use super::admission::target::ForwardTarget;
-use super::llm::admit;
 use super::mirror::mirror;
+use super::read_body;
 use super::report::RequestReport;
 use super::request::context::RequestContext;
 use super::response::reply::{ForwardedResponse, LocalReply, UpstreamTimes};
@@ -113,7 +113,10 @@ impl<'r> OutboundRequest<'r> {
         let bytes_max = [proxy_bytes_max, route.body_bytes_max()];
         let bytes_max = bytes_max.into_iter().flatten().min().unwrap_or(u64::MAX);
         let (body, bytes_max) = match &target.body {
-            Some(buffered) => (admit::forwarded_body(buffered, &mut parts.headers), u64::MAX),
+            Some(buffered) => (
+                read_body::forwarded_body(buffered, route, &mut parts.headers),
+                u64::MAX,
+            ),
             None => (body, bytes_max),
         };
         let mut body = RequestBody::new(body, context.connection.uploads(), bytes_max);

@@ -3,7 +3,7 @@
 //! - `request`: validates it, and determines its ID, host and client address.
 //! - `routing`: finds its route, and applies the route's policies.
 //! - `auth`: authenticates it.
-//! - `llm`: reads its body and its model, if the route has `llm`.
+//! - `read_body`, `llm`: read its body, if the route has one of these settings.
 //! - `admission`: selects its destination, and charges its rate limits.
 //! - `forward`, `mirror`: send it to the upstream, and copies to mirrors.
 //! - `response`: adds Weir's headers, and streams the body.
@@ -30,6 +30,7 @@ mod forward;
 mod llm;
 mod mirror;
 mod pipeline;
+mod read_body;
 mod report;
 mod request;
 pub(crate) mod response;

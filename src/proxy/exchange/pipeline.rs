@@ -24,7 +24,7 @@ use crate::connection::{Connection, RequestGuard};
 use crate::exchange::forward::OutboundRequest;
 use crate::exchange::response::body::ResponseBody;
 use crate::exchange::response::reply::{ClientResponse, ForwardedResponse};
-use crate::exchange::{debug_events, request};
+use crate::exchange::{debug_events, read_body, request};
 use crate::local_reply::Rejection;
 use crate::protocol::body::{InboundBody, discard};
 use crate::runtime::deferred::{BoxedFuture, Deferred, boxed, ready_later, ready_now};
@@ -77,6 +77,7 @@ fn identify_and_admit<'r, 'c>(
     let may_wait = route.basic_auth.is_some()
         || route.external_auth.is_some()
         || route.llm.is_some()
+        || route.read_body.is_some()
         || failed_logins::has_failure_limit(&routed);
     match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
         Some(Ok(caller)) => {
@@ -138,6 +139,9 @@ async fn authenticate<'c>(
     }
     if let Some(settings) = &route.llm {
         return Box::pin(admit::admit(authed, request.body().clone(), settings, report)).await;
+    }
+    if route.read_body.is_some() && !context.is_forward_auth {
+        return Box::pin(read_body::admit(authed, request.body().clone(), report)).await;
     }
     let destination = authed.routed.select_destination();
     dispatch_admission(authed, destination, report).await

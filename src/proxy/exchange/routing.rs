@@ -14,7 +14,7 @@ use super::response::reply::LocalReply;
 use crate::local_reply::Rejection;
 use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::forwarded::client_scheme;
-use crate::rate_limit::charge::{MatchTarget, RequestAttrs};
+use crate::rate_limit::charge::{Captures, MatchTarget, RequestAttrs};
 use crate::route::{
     ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RouteOutcome, RouteState,
     may_keep_dot_segments,
@@ -130,6 +130,8 @@ impl<'c> RoutedRequest<'_, 'c> {
             client_ip: context.client_ip(request.headers()),
             caller: None,
             llm_model: None,
+            body_fields: None,
+            captures: Captures::Matched(self.path_match),
             certificate: &context.connection.peer().certificate,
             scheme: self.scheme,
             target: MatchTarget::Literal,

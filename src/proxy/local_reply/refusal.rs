@@ -56,7 +56,7 @@ pub(crate) enum Rejection {
         status: StatusCode,
         default_message: Box<str>,
     },
-    /// A route with `llm` rejects the request's body or model, with this status and message.
+    /// A route with `llm` or `read_body` rejects the request's body or model, with this status and message.
     InvalidBody(StatusCode, Box<str>),
     /// The route has no upstream for the request, and responds with this status.
     NoUpstream(StatusCode),
@@ -159,7 +159,7 @@ impl Rejection {
             Self::ExpectationFailed => "unsupported Expect header: only 100-continue is supported",
             Self::UnsupportedTransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
             Self::IpRestricted { .. } => "client IP address not allowed",
-            Self::InvalidBody(..) => "invalid LLM request",
+            Self::InvalidBody(..) => "invalid request body",
             Self::NoUpstream(_) => "no upstream available for this route",
             Self::Upstream(error) => upstream_message(error),
         }

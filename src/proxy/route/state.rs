@@ -10,6 +10,8 @@ use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteCo
 
 use crate::local_reply::Rejection;
 use crate::protocol::headers::title_case::TitleCase;
+use crate::rate_limit::body::BodySettings;
+use crate::rate_limit::charge::RouteCaptures;
 use crate::route::action::{Action, UpstreamsByName};
 use crate::route::destination::{Destination, LimitsAndCounters, WeightedSplit};
 use crate::route::direct_response::DirectResponse;
@@ -32,6 +34,8 @@ pub(crate) struct RouteState {
     pub(crate) basic_auth: Option<Arc<BasicAuth>>,
     pub(crate) tls_passthrough: bool,
     pub(crate) llm: Option<Box<LlmRoute>>,
+    pub(crate) read_body: Option<Box<BodySettings>>,
+    pub(crate) captures: Option<Arc<RouteCaptures>>,
     /// The default destination of requests. With a weighted split, it is used before the split selects a destination, and when
     /// the split selects none.
     pub(crate) destination: Destination,
@@ -87,6 +91,8 @@ impl RouteState {
             basic_auth: config.terms.basic_auth.clone().map(Arc::new),
             tls_passthrough: config.terms.tls_passthrough,
             llm: None,
+            read_body: None,
+            captures: None,
             destination: Destination::new(accounting(config.upstream()), action),
             split: split.map(Box::new),
             policies: PolicyChecks::new(&config.terms),
@@ -131,8 +137,13 @@ impl RouteState {
         iter::once(&mut self.destination).chain(destinations)
     }
 
-    /// Adds the IP, User-Agent and body size restrictions of `other`.
+    /// Adds the IP, User-Agent and body size restrictions of `other`, and the body fields of its rules.
     pub(super) fn add_policies_of(&mut self, other: &Self) {
+        match (&mut self.read_body, &other.read_body) {
+            (Some(own), Some(theirs)) => own.combine(theirs),
+            (own @ None, theirs) => own.clone_from(theirs),
+            (Some(_), None) => {}
+        }
         if let Some(theirs) = &other.policies {
             self.policies.get_or_insert_default().add_restrictions_of(theirs);
         }

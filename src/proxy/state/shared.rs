@@ -15,7 +15,8 @@ use weir_node::{Decider, RuleCounters};
 use super::auth_cache::AuthCache;
 use super::connection_limit::ClientConnectionLimit;
 use super::jwks::JwksSignals;
-use crate::rate_limit::charge::{ChargePlan, RuleIndex};
+use crate::rate_limit::body::BodySettings;
+use crate::rate_limit::charge::{ChargePlan, RouteCaptures, RuleIndex};
 use crate::rate_limit::metering::MeteredRules;
 use crate::rate_limit::templates::TemplatedRules;
 use crate::route::policy::authentication::{RouteAuth, query_credential_sources};
@@ -156,6 +157,11 @@ impl ProxyShared {
             };
             let mut state = RouteState::new(route, &named, authentication, counted);
             state.llm = (config.extensions.llm(route)).map(|llm| Box::new(LlmRoute::new(llm, &named)));
+            state.read_body = config
+                .extensions
+                .read_body(route)
+                .map(|bytes_max| Box::new(BodySettings::new(bytes_max, book.rules_of(route))));
+            state.captures = RouteCaptures::new(&config, route, book.rules_of(route)).map(Arc::new);
             state.with_idle_timeout(config.extensions.idle_timeout(route))
         };
         let unheld = config.limits.rules.iter().filter(|rule| !rule.holds_hits);

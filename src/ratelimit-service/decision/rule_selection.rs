@@ -315,6 +315,7 @@ impl SelectorList {
                 RuleSelector::ClientCert(name) => {
                     (SelectorAttribute::Unavailable("a client certificate"), name)
                 }
+                RuleSelector::Body { value, .. } => (SelectorAttribute::Unavailable("a body field"), value),
                 RuleSelector::LlmModel(name) => (SelectorAttribute::Unavailable("the model"), name),
             };
             let known = values.entry(attribute).or_default();

@@ -152,6 +152,33 @@ impl RuleDefinition {
             || self.selectors().any(|it| matches!(it, RuleSelector::LlmModel(_)))
     }
 
+    /// Returns the body fields that the key and the selectors read.
+    pub fn body_fields(&self) -> impl Iterator<Item = String> {
+        let counted = self
+            .count_by
+            .key_parts()
+            .into_iter()
+            .filter_map(|part| match part {
+                KeyPart::Body(field) => Some(field),
+                _ => None,
+            });
+        counted.chain(self.selectors().filter_map(|selector| match selector {
+            RuleSelector::Body { field, .. } => Some(field.clone()),
+            _ => None,
+        }))
+    }
+
+    /// Returns the capture groups that the key reads.
+    pub fn capture_names(&self) -> impl Iterator<Item = String> {
+        self.count_by
+            .key_parts()
+            .into_iter()
+            .filter_map(|part| match part {
+                KeyPart::Capture(name) => Some(name),
+                _ => None,
+            })
+    }
+
     /// Returns whether the rule's hits are millionths of a dollar.
     #[must_use]
     pub fn counts_money(&self) -> bool {

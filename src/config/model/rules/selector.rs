@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use weir_rules::{RuleError, Selector, is_model_match};
+use weir_rules::{KeyPart, RuleError, Selector, is_model_match};
 
 use super::address_file::AddressFile;
 use crate::model::routes::llm::check_model_pattern;
@@ -27,6 +27,13 @@ pub enum RuleSelector {
     ClientCert(String),
     /// Matches LLM requests for a model with this lowercase name or pattern.
     LlmModel(String),
+    /// Matches if a field of the request body has this value.
+    Body {
+        /// A form field, or a dotted JSON path.
+        field: String,
+        /// The value, without case and surrounding spaces.
+        value: String,
+    },
 }
 
 impl RuleSelector {
@@ -69,6 +76,13 @@ impl FromStr for RuleSelector {
                 }),
                 _ => Err(invalid("claim:NAME=VALUE")),
             },
+            Some(("body", _)) => {
+                let (part, value) = text.split_once('=').unwrap_or((text, ""));
+                match (part.parse()?, KeyPart::fold_body_value(value)) {
+                    (KeyPart::Body(field), value) if !value.is_empty() => Ok(Self::Body { field, value }),
+                    _ => Err(invalid("body:FIELD=VALUE")),
+                }
+            }
             Some(("client_cert", "")) => Err(invalid("client_cert:NAME")),
             Some(("client_cert", name)) => Ok(Self::ClientCert(name.to_owned())),
             Some(("model", name)) => match check_model_pattern(name) {
@@ -86,6 +100,7 @@ impl fmt::Display for RuleSelector {
             Self::RequestAttribute(basic) => write!(f, "{basic}"),
             Self::Addresses(file) => write!(f, "{}{}", AddressFile::SELECTOR_PREFIX, file.path),
             Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
+            Self::Body { field, value } => write!(f, "body:{field}={value}"),
             Self::ClientCert(name) => write!(f, "client_cert:{name}"),
             Self::LlmModel(name) => write!(f, "model:{name}"),
         }

@@ -196,6 +196,9 @@ impl ExtraRouteAndConsumerSettings {
         if let Some(timeout) = self.idle_timeout(route) {
             json["idle_timeout"] = text(timeout).into();
         }
+        if let Some(bytes) = self.read_body(route) {
+            json["read_body"] = bytes.into();
+        }
         if let Some(llm) = self.llm(route) {
             json["llm"] = llm.to_json();
         }

@@ -9,7 +9,8 @@ use crate::schema::forms::{
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    AnyOf, Boolean, Duration as Between, Enum, Fraction, Integer, List, MapOf, Object, ObjectList, Text,
+    AnyOf, Boolean, Bytes, Duration as Between, Enum, Fraction, Integer, List, MapOf, Object, ObjectList,
+    Text,
 };
 
 pub(crate) static ROUTING: Settings = section(
@@ -99,6 +100,7 @@ pub(crate) static ROUTE: Settings = section(
         key("rewrite", Object(&REWRITE)).doc("Path or `Host` rewrite."),
         PRESERVE_HOST.key,
         TLS_PASSTHROUGH.key,
+        READ_BODY.key,
         key("llm", AnyOf(&[Enum(&["on", "off"]), Object(&LLM)]))
             .doc("Read the model of [LLM requests](llm.md#requests), and ask for their usage.")
             .default_doc("`off`"),
@@ -109,6 +111,10 @@ pub(crate) static ROUTE: Settings = section(
     ],
 )
 .with_keys_of(&[&MATCH, &ROUTE_POLICIES_SECTION]);
+
+pub(crate) static READ_BODY: Setting<u64> = key("read_body", Bytes(1, 64 << 20))
+    .doc("Buffer request bodies up to this size for [`body:FIELD`](limits.md#body-fields). Larger ones get 413.")
+    .into_typed_setting();
 
 pub(crate) static LLM_INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
     .doc("Add `stream_options.include_usage` to metered chat streams.")

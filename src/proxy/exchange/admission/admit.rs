@@ -69,6 +69,9 @@ fn try_admit<'c>(
     let host = normalize_host(routed.host);
     let subject = request_attrs(authed, destination, &host);
     let mut charges = limits.build_charges(context, plan, &subject)?;
+    if let Some(fields) = authed.body_fields {
+        fields.check()?;
+    }
     if let Some(endpoint) = authed.llm_endpoint {
         // A deployment can have any name, so a denylist that names its model must still apply.
         let named = RequestAttrs {
@@ -143,6 +146,7 @@ fn request_attrs<'a>(
     RequestAttrs {
         caller: authed.caller.clone(),
         llm_model: authed.llm_model,
+        body_fields: authed.body_fields,
         ..authed.routed.request_attrs(destination, host)
     }
 }

@@ -9,6 +9,7 @@ use crate::exchange::report::RequestReport;
 use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
 use crate::protocol::body::InboundBody;
+use crate::rate_limit::body::BodyFields;
 use crate::rate_limit::usage::Endpoint;
 use crate::route::Destination;
 use crate::route::policy::authentication::RouteAuth;
@@ -23,6 +24,7 @@ pub(crate) struct AuthenticatedRequest<'r, 'c> {
     /// The model in the body, if the provider uses another name from the path. Only denylists see it.
     pub(crate) llm_body_model: Option<&'r str>,
     pub(crate) llm_endpoint: Option<&'r Endpoint>,
+    pub(crate) body_fields: Option<&'r BodyFields<'r>>,
 }
 
 /// Authenticates a request without waiting. Returns `None` if its token needs a key that is being fetched; the caller then uses
@@ -91,6 +93,7 @@ impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
             llm_model: None,
             llm_body_model: None,
             llm_endpoint: None,
+            body_fields: None,
         }
     }
 

@@ -10,11 +10,15 @@ use weir_core::{
 };
 
 use super::RequestAttrs;
+use crate::rate_limit::body::FieldUse;
 
 /// Computes the key of one rule for the requests of one route.
 pub(super) struct KeyExtractor {
     count_by: CountBy,
     on_missing: MissingKeyPolicy,
+    field_use: FieldUse,
+    /// Whether the key contains the path or a capture.
+    counts_by_path: bool,
     ip_prefixes: IpPrefixes,
     /// The precomputed key, if it is the same for every request.
     fixed_key: Option<KeyHash>,
@@ -80,13 +84,19 @@ impl KeyExtractor {
             ip_prefixes: rule.prefixes(defaults),
             count_by: rule.count_by.clone(),
             on_missing: rule.missing,
+            field_use: FieldUse::of(rule),
+            counts_by_path: rule
+                .count_by
+                .key_parts()
+                .iter()
+                .any(|part| matches!(part, KeyPart::CountBy(CountBy::Path) | KeyPart::Capture(_))),
             group_chooser: (rule.count_by.key_parts().contains(&KeyPart::ConsumerGroup))
                 .then(|| Box::new(ConsumerGroupChooser::new(rule, group_names))),
         }
     }
 
     pub(super) fn counts_by_path(&self) -> bool {
-        self.count_by.has_part(&CountBy::Path)
+        self.counts_by_path
     }
 
     /// Returns the key under which the request is counted.
@@ -142,7 +152,10 @@ impl KeyExtractor {
             KeyPart::ConsumerGroup => self.group_chooser.as_ref().and_then(|it| it.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
             KeyPart::LlmModel => subject.llm_model,
-            KeyPart::Capture(_) | KeyPart::Body(_) => None,
+            KeyPart::Capture(name) => subject.captures.get(name, subject.rate_limit_path),
+            KeyPart::Body(field) => subject
+                .body_fields
+                .and_then(|body| body.get(field, self.field_use)),
         };
         name.and_then(|name| part.identity(name.as_bytes(), self.ip_prefixes))
             .ok_or(KeyError::Missing)

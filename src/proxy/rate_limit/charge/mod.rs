@@ -8,9 +8,10 @@
 //! - `readings`: the rules of several readings of a path.
 //! - `selector`: the clients that a rule includes, exempts or denies.
 //! - `conditions`: the `matches` of a rule.
-//! - `key`: extracts the key.
+//! - `key`, `captures`: extract the key.
 //! - `login`, `quota`: the variants for failed logins and the quota route.
 
+mod captures;
 mod conditions;
 mod key;
 pub(crate) mod login;
@@ -20,6 +21,7 @@ mod readings;
 mod selector;
 mod subject;
 
+pub(crate) use captures::{CapturedValues, Captures, RouteCaptures};
 pub(crate) use plan::{ChargePlan, Charges, RuleIndex};
 pub(crate) use readings::ReadingPlan;
 pub(crate) use subject::{MatchTarget, RequestAttrs, TargetReading};

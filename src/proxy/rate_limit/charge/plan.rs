@@ -137,6 +137,14 @@ impl<'c> RuleIndex<'c> {
         rules.filter(counts).collect()
     }
 
+    /// Returns the rules of all destinations of `route`, possibly with repetitions.
+    pub(crate) fn rules_of(&self, route: &RouteConfig) -> impl Iterator<Item = &RuleDefinition> {
+        let upstreams = route.upstreams().map(Some).chain([None]);
+        upstreams
+            .flat_map(|upstream| self.applicable_rules(&route.name, upstream))
+            .map(|(_, rule, _)| rule)
+    }
+
     /// Compiles `rules` for a route and an upstream, placing mutually exclusive rules next to each other.
     fn plan_rules(
         &self,

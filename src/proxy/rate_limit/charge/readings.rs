@@ -6,6 +6,7 @@ use http::Method;
 use weir_core::decide::Charge;
 use weir_core::{Identity, IdentityHasher};
 
+use super::captures::{CapturedValues, Captures};
 use super::plan::{ChargePlan, Charges};
 use super::subject::{MatchTarget, RequestAttrs, TargetReading};
 
@@ -17,6 +18,7 @@ pub(crate) struct ReadingPlan {
     pub(crate) selector_path: Option<Arc<str>>,
     /// The key under `by: path`.
     pub(crate) key_path: String,
+    pub(crate) captures: CapturedValues,
     pub(crate) method: Method,
     /// `None` if no `matches` of the plan depends on the path or the method.
     pub(crate) target: Option<TargetReading>,
@@ -35,6 +37,7 @@ impl ReadingPlan {
             caller: request.caller.clone(),
             path: self.selector_path.as_deref().unwrap_or_default(),
             rate_limit_path: &self.key_path,
+            captures: Captures::Read(&self.captures),
             method: &self.method,
             target: self
                 .target

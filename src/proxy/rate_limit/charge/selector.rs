@@ -12,6 +12,7 @@ use weir_core::{Selector, is_model_match};
 
 use super::RequestAttrs;
 use super::conditions::{MatchEntry, MatchList};
+use crate::rate_limit::body::FieldUse;
 
 /// The selectors that determine which requests a rule includes, exempts or denies.
 pub(super) struct RuleSelectors {
@@ -30,7 +31,8 @@ impl RuleSelectors {
         directory: &ConsumerIndex,
         is_tolerant: bool,
     ) -> Option<Arc<Self>> {
-        let lists = [&rule.only, &rule.within];
+        // A tier must not read the body of a request that its rule does not select.
+        let lists = [&rule.within, &rule.only];
         let only = lists.into_iter().filter(|list| !list.is_empty());
         let conditions: Box<[_]> = rule
             .match_lists()
@@ -39,9 +41,11 @@ impl RuleSelectors {
         (rule.selectors().next().is_some() || !conditions.is_empty()).then(|| {
             Arc::new(Self {
                 conditions,
-                include: only.map(|list| SelectorSet::new(list, directory)).collect(),
-                exempt: SelectorSet::new(&rule.exempt_selectors, directory),
-                deny: SelectorSet::new(&rule.deny_selectors, directory),
+                include: only
+                    .map(|list| SelectorSet::new(list, directory, FieldUse::of(rule)))
+                    .collect(),
+                exempt: SelectorSet::new(&rule.exempt_selectors, directory, FieldUse::Exempt),
+                deny: SelectorSet::new(&rule.deny_selectors, directory, FieldUse::of(rule)),
             })
         })
     }
@@ -90,10 +94,11 @@ struct SelectorSet {
     /// The paths, sorted for binary search.
     paths: Box<[String]>,
     other_selectors: Box<[RuleSelector]>,
+    field_use: FieldUse,
 }
 
 impl SelectorSet {
-    fn new(list: &[RuleSelector], directory: &ConsumerIndex) -> Self {
+    fn new(list: &[RuleSelector], directory: &ConsumerIndex, field_use: FieldUse) -> Self {
         let attributes = list.iter().filter_map(RuleSelector::as_request_attribute);
         let basic: &Vec<Selector> = &attributes.cloned().collect();
         let header = |selector: &Selector| match selector {
@@ -111,6 +116,7 @@ impl SelectorSet {
             consumers: ConsumerSet::new(basic, directory),
             headers: basic.iter().filter_map(header).collect(),
             paths: paths.into_boxed_slice(),
+            field_use,
             other_selectors: list.iter().filter(|it| it.is_extended()).cloned().collect(),
         }
     }
@@ -125,6 +131,12 @@ impl SelectorSet {
                 RuleSelector::RequestAttribute(_) => false,
                 RuleSelector::Addresses(file) => file.contains(subject.client_ip),
                 RuleSelector::Claim { name, value } => caller.is_some_and(|it| it.has_claim(name, value)),
+                RuleSelector::Body { field, value } => {
+                    let found = subject
+                        .body_fields
+                        .and_then(|body| body.get(field, self.field_use));
+                    found.is_some_and(|found| found.as_bytes().ct_eq(value.as_bytes()).into())
+                }
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
                 RuleSelector::LlmModel(pattern) => model.is_some_and(|model| is_model_match(pattern, model)),
             })

@@ -7,6 +7,8 @@ use weir_auth::Caller;
 use weir_config::request::path::{PathComparison, decode_text, toggle_trailing_slash};
 use weir_config::{QuotaRule, UrlScheme};
 
+use super::Captures;
+use crate::rate_limit::body::BodyFields;
 use crate::transport::tls::ClientCertificate;
 
 /// The attributes of a request that rate limit selectors and keys read.
@@ -19,6 +21,9 @@ pub(crate) struct RequestAttrs<'r> {
     pub(crate) certificate: &'r ClientCertificate,
     /// The model of an LLM request, in lowercase.
     pub(crate) llm_model: Option<&'r str>,
+    /// The fields of the body, once a route with `read_body` has read it.
+    pub(crate) body_fields: Option<&'r BodyFields<'r>>,
+    pub(crate) captures: Captures<'r>,
     pub(crate) method: &'r Method,
     pub(crate) scheme: UrlScheme,
     pub(crate) target: MatchTarget<'r>,

@@ -12,7 +12,7 @@ use weir_config::{Changes, PathChange, PathMatch, RouteAction, RouteConfig};
 use weir_core::IdentityHasher;
 
 use super::readings::{AmbiguousPath, Reading, Readings, RouteTable, Spelling, last_parameter};
-use crate::rate_limit::charge::{ChargePlan, ReadingPlan, TargetReading};
+use crate::rate_limit::charge::{CapturedValues, ChargePlan, ReadingPlan, TargetReading};
 use crate::route::destination::Destination;
 use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::MatchedRoute;
@@ -198,6 +198,7 @@ impl<'c> Resolver<'_, 'c> {
             .any(|it| (it.matched.route, it.selector) != expected)
             || self.counted_method() != self.method
             || (self.table.index.has_rule_targets && self.targets(serving.matched.route).len() > 1)
+            || (serving.spelling != Spelling::Exact && self.state(serving).captures.is_some())
             || (plans.any(ChargePlan::counts_by_path)
                 && self.path.rate_limit_key(self.table.index.is_tolerant) != *self.path.normal())
     }
@@ -262,10 +263,17 @@ impl<'c> Resolver<'_, 'c> {
         }
         let mut limited = Vec::new();
         for reading in &self.readings {
-            let one = (reading.matched.route, reading.selector, self.path_key(reading)?);
-            if !limited.contains(&one) {
-                route.add_policies_of(self.state(reading));
-                limited.push(one);
+            for captures in self.captures(reading) {
+                let one = (
+                    reading.matched.route,
+                    reading.selector,
+                    self.path_key(reading)?,
+                    captures,
+                );
+                if !limited.contains(&one) {
+                    route.add_policies_of(self.state(reading));
+                    limited.push(one);
+                }
             }
         }
         let limited = Vec::from_iter(
@@ -276,13 +284,14 @@ impl<'c> Resolver<'_, 'c> {
         for destination in route.destinations_mut() {
             let plans = limited
                 .iter()
-                .map(|((index, selector, key), target)| ReadingPlan {
+                .map(|((index, selector, key, captures), target)| ReadingPlan {
                     target: target.clone(),
                     plan: counterpart(&self.table.states[*index], destination)
                         .charge_plan
                         .clone(),
                     selector_path: selector.cloned(),
                     key_path: key.clone(),
+                    captures: captures.clone(),
                     method: self.counted_method().clone(),
                 });
             let plans = plans.collect();
@@ -308,6 +317,24 @@ impl<'c> Resolver<'_, 'c> {
             None if all().next().is_some() => Err(AmbiguousPath),
             found => Ok(found.map(|(state, _)| state)),
         }
+    }
+
+    /// Returns the values of `reading` under `capture:NAME`. There is at least one set, which may be empty.
+    fn captures(&self, reading: &Reading<'_>) -> Vec<CapturedValues> {
+        let found = self.state(reading).captures.as_ref().and_then(|captures| {
+            // An expression that spells out a parameter matches only the literal path.
+            [reading.syntax, PathSyntax::LITERAL]
+                .into_iter()
+                .map(|syntax| {
+                    captures.read(
+                        self.table.config,
+                        reading.matched.path,
+                        &syntax.read(self.path.normal()),
+                    )
+                })
+                .find(|values| !values.is_empty())
+        });
+        found.unwrap_or_else(|| vec![CapturedValues::default()])
     }
 
     /// Returns the key of `reading` under `by: path`, or an empty string if its route has no such rule. Keys differ only if a

@@ -1,8 +1,10 @@
 //! Rate limits: `admission`, `keys`, `kinds`, `rule_options`, `plans`, `quota` and `bounded_mode`; costs in `deferred_cost`,
-//! `metering` and `llm`; conditions in `matches`; responses in `templates`.
+//! `metering` and `llm`; key sources in `captures` and `body_fields`; conditions in `matches`; responses in `templates`.
 
 mod admission;
+mod body_fields;
 mod bounded_mode;
+mod captures;
 mod deferred_cost;
 mod keys;
 mod kinds;

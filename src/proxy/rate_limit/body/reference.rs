@@ -1,0 +1,51 @@
+//! Compares the reader of body fields with `serde_json` and `form_urlencoded`. The fuzz target includes this file.
+
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue};
+use serde_json::Value;
+use weir_core::KeyPart;
+
+use super::{FieldError, FieldValue};
+
+pub(super) const JSON: &str = "application/json";
+pub(super) const FORM: &str = "application/x-www-form-urlencoded";
+
+pub(super) fn read(field: &str, content_type: &'static str, body: &[u8]) -> Result<FieldValue, FieldError> {
+    let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
+    FieldValue::read(field, &headers, "", body)
+}
+
+/// Asserts that an accepted `body` has the value that the other parsers find, and that they find each certain value.
+pub(super) fn assert_matches_other_parsers(body: &[u8]) {
+    let json = serde_json::from_slice::<Value>(body).ok();
+    for (field, pointer) in [("a", "/a"), ("u.a", "/u/a")] {
+        let member = json
+            .as_ref()
+            .and_then(|json| json.pointer(pointer))
+            .filter(|it| !it.is_null());
+        for content_type in [JSON, FORM, "text/plain"] {
+            let Ok(found) = read(field, content_type, body) else {
+                continue;
+            };
+            let is_certain = found.text.is_some() && !found.is_uncertain;
+            let text = found.text.unwrap_or_default();
+            match member {
+                Some(Value::String(expected)) => assert_eq!(text, KeyPart::fold_body_value(expected)),
+                Some(Value::Number(expected)) if expected.is_f64() => {
+                    // `serde_json` does not round correctly by default.
+                    let expected = expected.as_f64().expect("a float");
+                    let error = (text.parse::<f64>().expect("a number") - expected).abs();
+                    assert!(error <= expected.abs() * 1e-14 + f64::MIN_POSITIVE);
+                }
+                Some(expected) => assert_eq!(text, expected.to_string()),
+                None => assert!(!(is_certain && content_type == JSON && json.is_some())),
+            }
+            if content_type == FORM {
+                let pairs = form_urlencoded::parse(body).filter(|(name, _)| name == field);
+                let values: Vec<_> = pairs.map(|(_, value)| KeyPart::fold_body_value(&value)).collect();
+                assert!(values.iter().all(|value| *value == text));
+                assert!(!is_certain || values.len() == 1);
+            }
+        }
+    }
+}

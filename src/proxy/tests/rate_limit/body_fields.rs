@@ -1,0 +1,148 @@
+//! Rules with `body:FIELD`: what is counted, what is rejected, and what the upstream receives.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+
+use crate::tests::*;
+
+const JSON: &str = "Content-Type: application/json\r\n";
+const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
+const GZIP: &str = "Content-Type: application/json\r\nContent-Encoding: gzip\r\n";
+const ROUTES: &str = "routing: {tolerant_upstreams: true}
+routes:
+  - {name: a, path_prefix: /a, read_body: 64, upstream: up}
+  - {name: llm, path_prefix: /v1, read_body: 64, llm: on, upstream: up}
+  - {name: other, upstream: up}";
+
+/// Sends each request, and asserts its status and the remaining hits. An admitted request must arrive unchanged.
+async fn assert_responses(rule: &str, cases: &[(&str, &str, &str, u16, Option<&str>)]) {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(
+        upstream.address,
+        &format!("{ROUTES}\nrules: [{{name: r, route: [a, llm], windows: 5/year, {rule}}}]"),
+    );
+    for &(path, headers, body, status, remaining) in cases {
+        let request = format!(
+            "POST {path} HTTP/1.1\r\nHost: a\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let response = with_timeout(gateway.send_request(&request)).await;
+        assert_eq!(
+            (
+                response.status(),
+                response.header("ratelimit-remaining").as_deref()
+            ),
+            (status, remaining),
+            "{request}"
+        );
+        if status == 200 {
+            let (head, received) = response.body_text().split_once("\r\n\r\n").unwrap();
+            assert_eq!(received, body);
+            assert!(
+                headers
+                    .lines()
+                    .all(|line| head.to_lowercase().contains(&line.to_lowercase())),
+                "{head}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn all_spellings_of_a_value_share_a_counter_and_unreadable_bodies_are_rejected() {
+    assert_responses(
+        "by: 'body:id', missing: skip",
+        &[
+            ("/a", JSON, r#"{"id":"ann"}"#, 200, Some("4")),
+            ("/a", FORM, "%69d=+ANN&id=ann", 200, Some("3")),
+            ("/A/", FORM, r#"{"ID":"\u0061nn"}"#, 200, Some("2")),
+            ("/a?id=ann", "", "", 200, Some("1")),
+            (
+                "/v1/chat/completions",
+                JSON,
+                r#"{"model":"m","id":"ann"}"#,
+                200,
+                Some("0"),
+            ),
+            ("/a;x", FORM, "id=ann", 429, Some("0")),
+            ("/a", FORM, "id=bob", 200, Some("4")),
+            ("/a", FORM, "x=ann", 200, None),
+            ("/a", FORM, "id=bob&id=ann", 400, None),
+            ("/a?id=ann", FORM, "id=bob", 400, None),
+            ("/a", JSON, r#"[{"id":"ann"}]"#, 400, None),
+            ("/a", GZIP, "x", 415, None),
+            ("/a", &[JSON, FORM].concat(), "{}", 415, None),
+            ("/a", FORM, &format!("{:+<64}", "id=bob"), 200, Some("3")),
+            ("/a", FORM, &format!("{:+<65}", "id=bob"), 413, None),
+            ("/b", GZIP, &"x".repeat(65), 200, None),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn only_an_enforced_rule_that_selects_the_request_rejects_its_body() {
+    assert_responses("by: 'body:id', shadow: true", &[("/a", GZIP, "x", 200, None)]).await;
+    assert_responses("for: 'body:id=1', shadow: true", &[("/a", GZIP, "x", 200, None)]).await;
+    assert_responses(
+        "by: 'body:id', for: 'path:/a/1'",
+        &[("/a/1", GZIP, "x", 415, None), ("/a/2", GZIP, "x", 200, None)],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn selectors_fail_closed() {
+    assert_responses(
+        "for: 'body:op=Send'",
+        &[
+            ("/a", FORM, "OP=send", 200, Some("4")),
+            ("/a", FORM, "op=read", 200, None),
+            ("/a", FORM, "op=read&op=send", 400, None),
+        ],
+    )
+    .await;
+    assert_responses(
+        "deny: 'body:op=send'",
+        &[
+            ("/a?op=send", JSON, "{}", 403, None),
+            ("/a", GZIP, "x", 415, None),
+        ],
+    )
+    .await;
+    assert_responses(
+        "exempt: 'body:dry=true'",
+        &[
+            ("/a", JSON, r#"{"dry":true}"#, 200, None),
+            ("/a", JSON, r#"{"DRY":true}"#, 200, Some("4")),
+            ("/a", JSON, r#"{"dry":true,"dry":null}"#, 200, Some("3")),
+            ("/a?dry=true", JSON, "{}", 200, Some("2")),
+            ("/a", GZIP, "x", 200, Some("1")),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn bodies_are_read_in_every_framing() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(
+        upstream.address,
+        &format!("{ROUTES}\nrules: [{{name: r, by: 'body:id', windows: 2/year}}]"),
+    );
+    with_timeout(async {
+        let request = http::Request::post("http://a/a").body(Full::new(Bytes::from("id=ann"))).unwrap();
+        let response = gateway.connect_http2().await.send_request(request).await.unwrap();
+        assert!(response.collect().await.unwrap().to_bytes().ends_with(b"id=ann"));
+        let mut client = gateway.connect().await;
+        let split = "4\r\nid=a\r\n2\r\nnn\r\n";
+        for (chunks, status) in [(split, 200), (split, 429), ("", 200), (&split.repeat(11), 413)] {
+            client.send("POST /a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n").await;
+            assert_eq!(client.read_head().await.unwrap().status(), 100);
+            client.send(&format!("{chunks}0\r\n\r\n")).await;
+            let response = client.read_message().await;
+            assert_eq!(response.status(), status);
+            assert!(!response.body_text().contains("chunked"));
+        }
+    }).await;
+}
