@@ -95,7 +95,9 @@ pub use model::upstreams::upstream::{
 pub use operations::cluster_digest::identity_keys_differ;
 pub use operations::quota::{CredentialType, QuotaOmissionReason, QuotaRule};
 pub use reference::json_schema::json_schema;
-pub use reference::rule_object::{rule_from_object, rule_object_schema};
+pub use reference::rule_object::{
+    route_from_object, route_object_properties, rule_from_object, rule_object_schema,
+};
 pub use sections::rules::bounded_mode::LONG_WINDOW_THRESHOLD;
 pub use text::scalars::sanitize_for_message;
 pub use tree::{MapEntry, Node, Value};

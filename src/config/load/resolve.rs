@@ -8,6 +8,7 @@ use crate::diagnostics::key_path::KeyPath;
 use crate::model::counter_names::CounterNames;
 use crate::model::proxy::DownstreamConfig;
 use crate::model::surroundings::HostInfo;
+use crate::operations::generated;
 use crate::schema::section_reader::Section;
 use crate::sections::limiter::{limits, ratelimit, snapshot};
 use crate::sections::names::NameRegistry;
@@ -19,11 +20,14 @@ use crate::sections::traffic;
 use crate::{Config, load};
 
 /// Parses and validates a whole configuration.
-pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, ConfigErrors> {
+pub(crate) fn resolve(
+    layer: &Layer,
+    surroundings: &HostInfo,
+    mut names: NameRegistry,
+) -> Result<Config, ConfigErrors> {
     let report = ErrorCollector::default();
     let mut root = Section::open(&layer.root, KeyPath::default(), &report);
     let node_id = node_id::read(&mut root, surroundings, &report);
-    let mut names = NameRegistry::new(layer.rule_files.clone());
     let (listen, forward_auth) = listeners::read(&mut root, &mut names.listener_locations, &report);
     names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
     let admin = admin::read(&mut root, &listen, &report);
@@ -38,6 +42,9 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
     // A node needs no routes if it only serves the rate limit service, or takes its routes from Kubernetes objects.
     let may_forward_nothing = root.is_section("ratelimit") || kubernetes.enabled;
+    if kubernetes.enabled {
+        names.extensions.default_access_keys = generated::default_access_keys(layer);
+    }
     let modes = (sync.mode, &bounded);
     let traffic = traffic::read(
         &mut root,
@@ -106,7 +113,8 @@ impl Config {
     /// # Errors
     /// Lists every unknown key, value out of range, unknown name and contradiction.
     pub fn resolve(layer: impl Borrow<Layer>, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
-        load::resolve::resolve(layer.borrow(), surroundings)
+        let layer: &Layer = layer.borrow();
+        load::resolve::resolve(layer, surroundings, NameRegistry::new(layer.rule_files.clone()))
     }
 
     /// Parses and validates one YAML document. Errors refer to it as `name`.

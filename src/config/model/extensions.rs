@@ -15,6 +15,8 @@ pub struct ExtraRouteAndConsumerSettings {
     pub key_expiries: KeyExpiries,
     /// `routing.tolerant_upstreams`: whether upstreams may ignore letter case and a trailing slash, and treat HEAD as GET.
     pub has_tolerant_upstreams: bool,
+    /// The access controls in `all_routes`, if the node also has routes from Kubernetes, to which they do not apply.
+    pub default_access_keys: Vec<&'static str>,
     /// The routes that have any such setting, by name.
     pub(crate) routes: BTreeMap<String, ExtraRouteSettings>,
 }

@@ -2,6 +2,7 @@
 //!
 //! - `json`: serialization, with or without secrets.
 //! - `restart`: changes that need a restart.
+//! - `generated`: validates the routes and rules that Kubernetes objects generate.
 //! - `merge`: adds generated routes, upstreams and rules.
 //! - `rule_update`: validates a rule change at run time.
 //! - `cluster_digest`: the settings that all nodes must share.
@@ -12,6 +13,7 @@
 
 pub(crate) mod cluster_digest;
 mod consumer_digest;
+pub(crate) mod generated;
 pub(crate) mod json;
 mod merge;
 pub(crate) mod quota;

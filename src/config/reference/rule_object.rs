@@ -1,5 +1,5 @@
-//! The format of rules in Kubernetes objects. It uses the keys of the configuration file in camelCase. The scope keys `route`
-//! and `upstream` are omitted, because the object sets one scope for all its rules.
+//! The format of rules and route settings in Kubernetes objects. It uses the keys of the configuration file in camelCase. A rule
+//! has neither `route` nor `upstream`, because the object sets one scope for all its rules.
 
 use serde_json::{Map, Value, json};
 
@@ -9,6 +9,7 @@ use crate::document::Item;
 use crate::schema::setting::{Key, Settings};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
+use crate::sections::routes::settings::ROUTE;
 
 /// The keys that set the scope of a rule, which are omitted in Kubernetes objects.
 const SCOPE_KEYS: [&str; 2] = ["route", "upstream"];
@@ -29,6 +30,20 @@ pub fn rule_object_schema() -> Value {
 #[must_use]
 pub fn rule_from_object(origin: &Origin, object: &Value) -> Item {
     rename_keys(rule_settings(), origin, object)
+}
+
+/// Returns the OpenAPI schemas of the route settings `keys`, by their names in a Kubernetes object.
+#[must_use]
+pub fn route_object_properties(keys: &[&str]) -> Map<String, Value> {
+    let keys = ROUTE.all_keys().filter(|key| keys.contains(&key.name));
+    keys.map(|key| (camel_case(key.name), property_schema(key)))
+        .collect()
+}
+
+/// Like [`rule_from_object`], for the settings of a route.
+#[must_use]
+pub fn route_from_object(origin: &Origin, object: &Value) -> Item {
+    rename_keys(&ROUTE, origin, object)
 }
 
 fn rule_settings() -> &'static Settings {

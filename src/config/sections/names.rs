@@ -23,6 +23,8 @@ pub(crate) struct NameRegistry {
     pub(crate) listener_locations: HashMap<String, Location>,
     /// Whether all listeners have `forward_auth`, so that no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
+    /// Whether consumers are also defined elsewhere, so that an unknown consumer or group is not an error.
+    has_external_consumers: bool,
     pub(crate) rule_locations: HashMap<String, Location>,
     pub(super) upstream_locations: HashMap<String, Location>,
     pub(super) upstream_timeouts: HashMap<String, UpstreamTimeouts>,
@@ -40,6 +42,14 @@ impl NameRegistry {
     pub(crate) fn new(files: RuleFiles) -> Self {
         Self {
             files,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a registry that accepts references to any consumer and group.
+    pub(crate) fn with_external_consumers() -> Self {
+        Self {
+            has_external_consumers: true,
             ..Self::default()
         }
     }
@@ -65,8 +75,10 @@ impl NameRegistry {
         report_unknown_refs("listener", &self.listener_locations, &self.listener_refs, report);
         report_unknown_refs("upstream", &self.upstream_locations, &self.upstream_refs, report);
         report_unknown_refs("route", &self.route_locations, &self.route_refs, report);
-        report_unknown_refs("consumer", &self.consumers, &self.consumer_refs, report);
-        report_unknown_refs("group", &self.groups, &self.group_refs, report);
+        if !self.has_external_consumers {
+            report_unknown_refs("consumer", &self.consumers, &self.consumer_refs, report);
+            report_unknown_refs("group", &self.groups, &self.group_refs, report);
+        }
     }
 }
 

@@ -8,6 +8,8 @@ pub(super) const WARNINGS_MAX: usize = 100;
 
 pub(super) struct Warnings<'l> {
     pub(super) source: &'l Layer,
+    /// Selects the warnings to keep. Others do not count toward the maximum.
+    pub(super) is_wanted: fn(&ConfigError) -> bool,
     pub(super) entries: Vec<ConfigError>,
 }
 
@@ -23,7 +25,7 @@ impl Warnings<'_> {
             remedy: remedy.to_owned(),
         };
         // A rule's overrides repeat its settings, and would produce duplicate warnings.
-        if !self.entries.contains(&warning) {
+        if (self.is_wanted)(&warning) && !self.entries.contains(&warning) {
             self.entries.push(warning);
         }
     }

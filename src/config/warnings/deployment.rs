@@ -38,6 +38,12 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         let remedy = "set `limits.snapshot.path` (--snapshot) to persist it";
         warnings.add(&format!("rules[{index}]"), problem, remedy);
     }
+    for key in &config.extensions.default_access_keys {
+        let problem = "does not apply to HTTPRoutes, GRPCRoutes and Ingresses";
+        let remedy =
+            "protect those with a RoutePolicy or annotations, and move this key to the routes of this file";
+        warnings.add(&format!("all_routes.{key}"), problem, remedy);
+    }
     let kubernetes = &config.kubernetes;
     if kubernetes.take_over.iter().any(|name| name == "nginx") && kubernetes.nginx_config_map.is_none() {
         let problem = "the controller's global access rules are lost unless its ConfigMap is `ingress-nginx/ingress-nginx-controller`";

@@ -53,6 +53,7 @@ impl Config {
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
         let mut warnings = Warnings {
             source: layer,
+            is_wanted: |_| true,
             entries: layer.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
         };
         routes::check(self, &mut warnings);
@@ -82,11 +83,44 @@ impl Config {
         warnings.entries
     }
 
+    /// Returns up to 100 warnings about the rules and the authentication of a generated configuration, as it would run on `node`.
+    #[must_use]
+    pub fn generated_warnings(
+        &self,
+        layer: &Layer,
+        node: &Self,
+        is_wanted: fn(&ConfigError) -> bool,
+    ) -> Vec<ConfigError> {
+        let mut config = Self {
+            cluster: node.cluster.clone(),
+            proxy: node.proxy.clone(),
+            ..self.clone()
+        };
+        config.kubernetes.enabled = true;
+        config.limits.snapshot.clone_from(&node.limits.snapshot);
+        let mut warnings = Warnings {
+            source: layer,
+            is_wanted,
+            entries: Vec::new(),
+        };
+        rules::check(&config, &mut warnings);
+        templates::check(&config, &mut warnings);
+        key_sources::check(&config, &mut warnings);
+        llm::check(&config, &mut warnings);
+        authentication::check(&config, &mut warnings);
+        auth_cache::check(&config, &mut warnings);
+        headers::check_rules(&config, &mut warnings);
+        deployment::check(&config, &mut warnings);
+        unused::check(&config, &mut warnings);
+        warnings.entries
+    }
+
     /// Returns up to 100 warnings about API keys that have expired at `now`.
     #[must_use]
     pub fn expired_key_warnings(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
         let mut warnings = Warnings {
             source: layer,
+            is_wanted: |_| true,
             entries: Vec::new(),
         };
         for (index, consumer) in self.consumers.iter().enumerate() {
@@ -145,6 +179,7 @@ impl Config {
     fn first_warning(&self, checks: &[fn(&Self, &mut Warnings<'_>)]) -> Option<String> {
         let mut warnings = Warnings {
             source: &Layer::default(),
+            is_wanted: |_| true,
             entries: Vec::new(),
         };
         checks.iter().for_each(|check| check(self, &mut warnings));

@@ -21,5 +21,5 @@ pub(crate) mod passthrough;
 pub(super) mod policy_settings;
 pub(crate) mod reader;
 pub(crate) mod session_cookie;
-pub(super) mod settings;
+pub(crate) mod settings;
 pub(crate) mod values;

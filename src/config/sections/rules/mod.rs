@@ -28,7 +28,7 @@ mod overrides;
 mod positions;
 pub(crate) mod reachability;
 pub(crate) mod rule;
-pub(super) mod selectors;
+pub(crate) mod selectors;
 pub(super) mod settings;
 mod templates;
 mod token_costs;
