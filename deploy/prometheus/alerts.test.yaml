@@ -203,7 +203,7 @@ tests:
           - exp_labels: {severity: critical, job: weir, instance: a}
             exp_annotations:
               summary: a may not read required Kubernetes resources
-              description: "Changes are not applied, and new pods do not become ready. `weir status` names the resource types."
+              description: "Changes are not applied, and new pods stay unready or close the affected routes. `weir status` names the resource types."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesforbidden
 
   - name: A single dropped ban or overflow fires, and clears after ten minutes

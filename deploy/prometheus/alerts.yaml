@@ -102,7 +102,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} may not read required Kubernetes resources"
-          description: "Changes are not applied, and new pods do not become ready. `weir status` names the resource types."
+          description: "Changes are not applied, and new pods stay unready or close the affected routes. `weir status` names the resource types."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesforbidden
 
       - alert: WeirReloadRefused

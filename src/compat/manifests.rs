@@ -64,6 +64,7 @@ released_struct! {
         gateway_keys: Vec::new(),
         shared_hosts: Vec::new(),
         has_exclusive_hosts: false,
+        node_config: None,
         last_nginx_settings: None,
     }
 }

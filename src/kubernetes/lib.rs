@@ -15,6 +15,8 @@
 //! - `kong`: Kong's plugins, consumers and annotations.
 //! - `gateway_api`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
 //! - `route_table`: orders the attached routes into the proxy's route table.
+//! - `policy`: the targets, statuses and schemas of Weir's policies.
+//! - `route_policy`: `RoutePolicy` objects as route settings.
 //! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.
 //! - `translate`: runs these steps in order.
@@ -29,10 +31,12 @@ mod ingress;
 mod kong;
 mod limit_policy;
 mod options;
+mod policy;
 mod references;
 mod report;
 mod resources;
 mod route_model;
+mod route_policy;
 mod route_table;
 #[cfg(test)]
 mod tests;

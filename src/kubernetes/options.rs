@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 
 use serde_json::{Map, Value};
-use weir_config::Origin;
 use weir_config::document::Item;
+use weir_config::{Config, Origin};
 
 use crate::document::section_of;
 use crate::resources::Name;
@@ -57,6 +58,8 @@ pub struct Options {
     pub last_nginx_settings: Option<String>,
     /// The address that the listeners bind.
     pub address: IpAddr,
+    /// The node's own configuration, whose consumers policies can name.
+    pub node_config: Option<Arc<Config>>,
     /// Names that the node's configuration file uses.
     pub reserved_names: ReservedConfigNames,
     /// Ports that the node's configuration file or another process uses.
@@ -93,6 +96,7 @@ impl Default for Options {
             has_exclusive_hosts: false,
             last_nginx_settings: None,
             address: Ipv4Addr::UNSPECIFIED.into(),
+            node_config: None,
             reserved_names: ReservedConfigNames::new(),
             reserved_ports: BTreeSet::new(),
             has_system_roots: true,

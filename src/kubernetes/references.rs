@@ -29,7 +29,11 @@ impl Kind {
         !self.is_loaded_only_if_referenced()
             && !matches!(
                 self,
-                Self::EndpointSlice | Self::HttpRoute | Self::GrpcRoute | Self::LimitPolicy
+                Self::EndpointSlice
+                    | Self::HttpRoute
+                    | Self::GrpcRoute
+                    | Self::LimitPolicy
+                    | Self::RoutePolicy
             )
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct Resource {
 }
 
 #[rustfmt::skip]
-pub(super) const RESOURCES: [Resource; 19] = [
+pub(super) const RESOURCES: [Resource; 20] = [
     cluster_scoped("Namespace", "", "v1", "namespaces"),
     namespaced("Service", "", "v1", "services"),
     namespaced("Secret", "", "v1", "secrets"),
@@ -31,6 +31,7 @@ pub(super) const RESOURCES: [Resource; 19] = [
     namespaced("ReferenceGrant", GATEWAY_API_GROUP, "v1beta1", "referencegrants"),
     namespaced("BackendTLSPolicy", GATEWAY_API_GROUP, "v1", "backendtlspolicies"),
     namespaced("LimitPolicy", "weir-gateway.github.io", "v1alpha1", "limitpolicies"),
+    namespaced("RoutePolicy", "weir-gateway.github.io", "v1alpha1", "routepolicies"),
     namespaced("KongPlugin", KONG_GROUP, "v1", "kongplugins"),
     cluster_scoped("KongClusterPlugin", KONG_GROUP, "v1", "kongclusterplugins"),
     namespaced("KongConsumer", KONG_GROUP, "v1", "kongconsumers"),

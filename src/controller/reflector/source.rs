@@ -45,6 +45,7 @@ impl WatchSource {
                 | Kind::IngressClass
                 | Kind::Ingress
                 | Kind::Namespace
+                | Kind::RoutePolicy
         )
     }
 

@@ -74,7 +74,7 @@ pub(crate) struct Store {
     /// Whether the wait for the initial lists has timed out.
     is_initial_sync_over: bool,
     has_loaded_cache: bool,
-    /// Required sources whose last request was denied.
+    /// Required sources, and those of `RoutePolicy` objects, whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
     reference_tracker: ReferenceTracker,
     references_are_stale: bool,
@@ -99,7 +99,9 @@ impl Store {
         };
 
         match change {
-            SourceEvent::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
+            SourceEvent::Forbidden if source.is_required() || source.kind == Kind::RoutePolicy => {
+                self.forbidden.insert(source.clone());
+            }
             SourceEvent::Listed(_) | SourceEvent::NotInstalled | SourceEvent::Watching => {
                 self.forbidden.remove(source);
             }
@@ -153,12 +155,27 @@ impl Store {
             SourceEvent::Forbidden => SourceState::Forbidden,
         };
         self.sources.insert(source.clone(), state);
+        self.update_route_policy_state();
+    }
+
+    /// Tells the translation whether it runs without a list of the `RoutePolicy` objects.
+    fn update_route_policy_state(&mut self) {
+        let is_unlisted = self.is_initial_sync_over
+            && self
+                .unlisted_sources()
+                .any(|source| source.kind == Kind::RoutePolicy);
+        if self.objects.may_lack_route_policies != is_unlisted {
+            self.objects.may_lack_route_policies = is_unlisted;
+            self.spec_generation += 1;
+            self.revision += 1;
+        }
     }
 
     /// Stops waiting for the initial lists. Unlisted sources are filled from `cache`, and forbidden kinds that are not required
     /// are skipped.
     pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: FindReferences<'_>) {
         self.is_initial_sync_over = true;
+        self.update_route_policy_state();
         let Some(cache) = cache else { return };
         self.has_loaded_cache = true;
         for source in self.unlisted_sources().cloned().collect::<Vec<_>>() {
@@ -228,7 +245,7 @@ impl Store {
         unlisted.map(|(source, _)| source)
     }
 
-    /// Returns the required kinds that this node is not authorized to list or watch.
+    /// Returns the kinds that this node needs, but is not authorized to list or watch.
     pub(crate) fn forbidden(&self) -> BTreeSet<Kind> {
         self.forbidden.iter().map(|source| source.kind).collect()
     }
@@ -249,7 +266,7 @@ impl Store {
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
             self.was_ever_synced || self.reference_tracker.keys_blocking_startup().all(is_unavailable)
         };
-        let is_forbidden = |source: &WatchSource| self.forbidden.contains(source);
+        let is_forbidden = |source: &WatchSource| source.is_required() && self.forbidden.contains(source);
         if self.unlisted_sources().any(is_forbidden) {
             SyncState::AwaitingInitialLists
         } else if states().all(is_ready) && states().any(is_listed) && has_references() {
@@ -419,6 +436,28 @@ mod tests {
         assert_eq!(store.meta().sync_state, SyncState::AwaitingInitialLists);
         store.end_initial_sync(None, &|_| BTreeSet::new());
         assert_eq!(store.meta().sync_state, SyncState::Synced);
+    }
+
+    #[test]
+    fn a_node_starts_without_route_policies_and_reports_them_until_they_are_listed() {
+        let mut store = build_store(&[Kind::HttpRoute, Kind::RoutePolicy]);
+        store.apply(
+            &build_watch_source(Kind::HttpRoute),
+            SourceEvent::Listed(Vec::new()),
+        );
+        store.apply(&build_watch_source(Kind::RoutePolicy), SourceEvent::Forbidden);
+        store.end_initial_sync(None, &|_| BTreeSet::new());
+        let before = store.snapshot();
+        assert_eq!(before.meta.sync_state, SyncState::Synced);
+        assert!(before.objects.may_lack_route_policies);
+        assert_eq!(store.forbidden(), [Kind::RoutePolicy].into());
+        store.apply(
+            &build_watch_source(Kind::RoutePolicy),
+            SourceEvent::Listed(Vec::new()),
+        );
+        assert!(!store.snapshot().objects.may_lack_route_policies);
+        assert!(store.meta().revision > before.meta.revision);
+        assert!(store.forbidden().is_empty());
     }
 
     #[test]

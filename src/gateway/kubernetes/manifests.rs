@@ -8,6 +8,7 @@ use weir_kubernetes::{ManifestReport, Manifests};
 #[must_use]
 pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport {
     let mut options = crate::kubernetes::controller_options(config, "weir");
+    options.node_config = Some(config.clone().into());
     if options.take_over.is_empty() {
         options.take_over = ["kong", "nginx"].map(str::to_owned).into();
     }

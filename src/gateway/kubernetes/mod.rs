@@ -50,6 +50,8 @@ pub(super) struct KubernetesState {
     reload_blockers: ReloadBlockers,
     /// Whether a translated configuration has been applied at least once.
     has_applied_translation: AtomicBool,
+    /// Whether the file was reloaded since the last periodic check. The reports about policies depend on its consumers.
+    is_file_reloaded: AtomicBool,
 }
 
 /// The Kubernetes controller thread, and the state that it updates.
@@ -128,7 +130,9 @@ impl KubernetesState {
     /// Records that the last loaded configuration is now active.
     pub(super) fn record_config_applied(&self) {
         if let Some((file, has_objects)) = self.pending_reload.swap(None).as_deref() {
-            self.file_config.store(Arc::clone(file));
+            let previous = self.file_config.swap(Arc::clone(file));
+            self.is_file_reloaded
+                .fetch_or(!Arc::ptr_eq(&previous, file), Ordering::Release);
             self.endpoint_publisher.record_config_applied();
             self.has_applied_translation
                 .fetch_or(*has_objects, Ordering::Release);
@@ -191,6 +195,7 @@ impl KubernetesWatcher {
             endpoint_publisher: EndpointPublisher::new(),
             reload_blockers: ReloadBlockers::new(Arc::clone(&limiter)),
             has_applied_translation: AtomicBool::new(false),
+            is_file_reloaded: AtomicBool::new(false),
         });
         let initial = controller_options(config, &namespace);
         let settings = weir_controller::Options {
@@ -210,6 +215,7 @@ impl KubernetesWatcher {
         let referenced = move |objects: &Objects| references(objects, &initial);
         let handle = start_controller(settings, referenced, move |objects| {
             let mut current = controller_options(&controller_state.file_config.load(), &namespace);
+            current.node_config = Some(controller_state.file_config.load_full());
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.
             if limiter.mode() == SyncMode::Bounded {
@@ -245,9 +251,10 @@ impl KubernetesWatcher {
         }
     }
 
-    /// Translates the resources again if a condition that blocked a reload is gone.
+    /// Translates the resources again if a condition that blocked a reload is gone, or if the file was reloaded.
     pub(super) fn recheck_reload_blockers(&self) {
-        if self.state.reload_blockers.remove_resolved() {
+        let is_file_reloaded = self.state.is_file_reloaded.swap(false, Ordering::Acquire);
+        if self.state.reload_blockers.remove_resolved() || is_file_reloaded {
             self.handle.retranslate();
         }
     }

@@ -23,6 +23,7 @@ pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), St
     match kind {
         Kind::Ingress => validate_ingress(&object["spec"]),
         Kind::LimitPolicy => crate::limit_policy::schema::validate(&object["spec"]),
+        Kind::RoutePolicy => crate::route_policy::schema::validate(&object["spec"]),
         _ => Ok(()),
     }
 }

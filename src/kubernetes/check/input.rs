@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::admission::validate;
 use super::syntax::{ParsedDocument, parse};
-use crate::resources::{Kind, Name};
+use crate::resources::{Kind, Name, array_items};
 
 /// The maximum size of an input, in bytes. 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
@@ -25,6 +25,8 @@ const UNSUPPORTED_KINDS: [&str; 7] = [
     "UDPRoute",
 ];
 
+const ENVOY_GATEWAY_GROUP: &str = "gateway.envoyproxy.io";
+
 /// One object of the input that concerns Weir.
 pub(crate) struct Document {
     /// The `kind` as written in the manifest.
@@ -32,6 +34,8 @@ pub(crate) struct Document {
     pub(crate) name: Name,
     /// The kind and the object, or why Weir cannot read it.
     pub(crate) content: Result<(Kind, Value), String>,
+    /// The kinds and names of the targets, if this is a policy of another gateway.
+    pub(crate) foreign_targets: Option<Vec<(String, String)>>,
 }
 
 /// The content of one file.
@@ -127,7 +131,12 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     let is_removed = kind == "Ingress" && (group == "extensions" || version == "networking.k8s.io/v1beta1");
     // Also compare the API group, because other projects define kinds with the same names.
     let known = known.filter(|known| known.resource().group == group || is_removed || version.is_empty());
-    if known.is_none() && !UNSUPPORTED_KINDS.contains(&&*kind) && !is_misspelled_kind(&kind) {
+    let is_foreign_policy = group == ENVOY_GATEWAY_GROUP && kind.ends_with("Policy");
+    if known.is_none()
+        && !is_foreign_policy
+        && !UNSUPPORTED_KINDS.contains(&&*kind)
+        && !is_misspelled_kind(&kind)
+    {
         return Ok(None);
     }
     replace_nulls_with_empty(object.pointer_mut("/metadata/annotations"));
@@ -140,14 +149,33 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
         true => Name::new(text("namespace").unwrap_or("default"), name),
         false => Name::new("", name),
     };
+    let foreign_targets = is_foreign_policy.then(|| named_targets(&object["spec"], &name));
     let content = match known {
+        None if is_foreign_policy => Err("Weir ignores the policies of Envoy Gateway, so this one does not protect its targets; replace it with a RoutePolicy or LimitPolicy".to_owned()),
         None => Err(format!("Weir does not support the kind `{kind}`")),
         Some(_) if is_removed => Err(format!(
             "`{version}` was removed in Kubernetes 1.22; use `networking.k8s.io/v1`"
         )),
         Some(known) => validate(known, &name, &object).map(|()| (known, normalize(known, object))),
     };
-    Ok(Some(Document { kind, name, content }))
+    Ok(Some(Document {
+        kind,
+        name,
+        content,
+        foreign_targets,
+    }))
+}
+
+/// Returns the kind and name of each target of an Envoy Gateway policy, or nothing if it also selects targets by label.
+fn named_targets(spec: &Value, policy: &Name) -> Vec<(String, String)> {
+    array_items(&spec["targetRefs"])
+        .chain([&spec["targetRef"]])
+        .filter(|_| spec["targetSelectors"].is_null())
+        .filter_map(|target| {
+            let name = Name::new(&*policy.namespace, target["name"].as_str()?);
+            Some((target["kind"].as_str()?.to_owned(), name.to_string()))
+        })
+        .collect()
 }
 
 /// Returns whether `kind` looks like a typo: it has a non-alphanumeric character, or differs only in case from a kind that Weir

@@ -20,6 +20,8 @@ pub struct Manifests {
     sources: BTreeMap<ObjectKey, String>,
     /// Objects that Weir cannot read.
     unsupported_objects: Vec<CheckedObject>,
+    /// The targets of the policies of other gateways, by index in `unsupported_objects`.
+    foreign_targets: Vec<(usize, Vec<(String, String)>)>,
     warnings: Vec<String>,
     object_count: usize,
 }
@@ -36,6 +38,11 @@ impl Manifests {
         self.warnings.extend(input.warnings.iter().map(located));
         for document in input.documents {
             let name = document.name;
+            self.foreign_targets.extend(
+                document
+                    .foreign_targets
+                    .map(|targets| (self.unsupported_objects.len(), targets)),
+            );
             match document.content {
                 Ok((kind, mut object)) => {
                     if object["metadata"]["creationTimestamp"].is_null() {
@@ -110,6 +117,9 @@ impl Manifests {
         let evaluate =
             |(key, source): (&ObjectKey, &String)| findings.check_object(key, source, &self.objects);
         let mut objects: Vec<_> = self.sources.iter().filter_map(evaluate).collect();
+        for (index, targets) in &self.foreign_targets {
+            rate_foreign_policy(&mut self.unsupported_objects[*index], targets, &mut objects);
+        }
         objects.append(&mut self.unsupported_objects);
         self.warnings
             .extend(findings.notes.into_iter().map(str::to_owned));
@@ -122,5 +132,33 @@ impl Manifests {
             differences: differences.map(str::to_owned).collect(),
             warnings: self.warnings,
         }
+    }
+}
+
+/// Reports the ignored `policy` on each of its `targets` that Weir serves. Skips it if all of them belong to another controller.
+fn rate_foreign_policy(
+    policy: &mut CheckedObject,
+    targets: &[(String, String)],
+    objects: &mut [CheckedObject],
+) {
+    let mut is_skipped = !targets.is_empty();
+    for (kind, name) in targets {
+        let target = objects
+            .iter_mut()
+            .find(|one| one.name == *name && one.kind == *kind);
+        is_skipped &= target
+            .as_ref()
+            .is_some_and(|one| one.result == CheckResult::Skipped);
+        if let Some(target) = target.filter(|one| one.result != CheckResult::Skipped) {
+            target.result = target.result.max(CheckResult::Different);
+            target.reasons.push(format!(
+                "{} `{}` of Envoy Gateway does not apply",
+                policy.kind, policy.name
+            ));
+        }
+    }
+    if is_skipped {
+        policy.result = CheckResult::Skipped;
+        policy.reasons = vec!["its targets are not Weir's".to_owned()];
     }
 }

@@ -12,7 +12,7 @@ use super::hosts::Hosts;
 use super::resource::Ingress;
 use super::routes::RouteSource;
 use super::settings::IngressOptions;
-use super::{kong, nginx};
+use super::{foreign_annotations, kong, nginx};
 use crate::backend::BackendResolver;
 use crate::gateway_api::{HostSharingPolicy, ServiceState};
 use crate::kong::RestrictingPluginLookup;
@@ -23,6 +23,7 @@ use crate::resources::spec::ingress::IngressSpec;
 use crate::resources::spec::route::ParentRef;
 use crate::resources::{GATEWAY_API_GROUP, Hostname, Kind, Name, ObjectKey, Objects, origin};
 use crate::route_model::{Route, validate_rules};
+use crate::route_policy::protected_ingresses;
 
 const ESCAPED_SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
                                bypass the access control of this Ingress; use `check` or `refuse`";
@@ -43,6 +44,7 @@ impl<'o> Ingresses<'o> {
     ) -> Self {
         let classes = ManagedIngressClasses::read(objects, options, notes);
         let restrictions = RestrictingPluginLookup::read(objects, options);
+        let protected = protected_ingresses(objects);
         let mut defaults = None;
         let mut all = Vec::new();
         for object in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
@@ -70,7 +72,19 @@ impl<'o> Ingresses<'o> {
                 settings.unenforced.push(ESCAPED_SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
-            settings.has_restricting_plugins = restrictions.is_restricted(&key, annotations);
+            settings.has_restricting_plugins =
+                protected.contains(&key) || restrictions.is_restricted(&key, annotations);
+            if protected.contains(&key) && settings.canary.is_some() {
+                settings
+                    .unenforced
+                    .push("a RoutePolicy does not apply to a canary; target its main Ingress".to_owned());
+            }
+            // The controllers that Weir takes over ignored these annotations too.
+            if !settings.is_nginx_class && !settings.is_kong_class {
+                settings
+                    .unenforced
+                    .extend(foreign_annotations::unenforced_messages(annotations));
+            }
             let warnings = settings.warnings.drain(..).map(|text| (key.clone(), text));
             diagnostics.warnings.extend(warnings);
             for text in settings.unenforced.drain(..) {

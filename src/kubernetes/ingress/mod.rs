@@ -8,6 +8,7 @@
 //! - `ingresses`: the entry point: all Ingresses, with their routes, limits and statuses.
 //! - `settings`: the settings that annotations produce.
 //! - `nginx`: reads the annotations of ingress-nginx.
+//! - `foreign_annotations`: reports the access controls and limits of other controllers.
 //! - `kong`: reads Kong's path annotations.
 //! - `hosts`: settings that the Ingresses of one host share.
 //! - `passthrough`: decides whether TLS passthrough applies.
@@ -20,6 +21,7 @@
 mod classes;
 mod conflicts;
 pub(crate) mod differences;
+mod foreign_annotations;
 mod hosts;
 mod ingresses;
 mod kong;

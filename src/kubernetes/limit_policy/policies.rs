@@ -1,27 +1,16 @@
 //! Reads `LimitPolicy` objects, and indexes them by target.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use weir_config::document::Item;
 use weir_config::rule_from_object;
 
 use crate::document::text_at;
-use crate::gateway_api::Listener;
-use crate::resources::spec::gateway::PolicyTarget;
-use crate::resources::spec::limit_policy::LimitPolicySpec;
+use crate::policy::TargetIndex;
+use crate::resources::spec::policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Objects, ParsedObject, is_alphanumeric_or, origin};
 use crate::route_model::Route;
-use crate::route_table::PolicyTargetId;
 use crate::validation::is_enforcing;
-
-/// The kinds of objects that a `LimitPolicy` can target.
-const TARGET_KINDS: [Kind; 5] = [
-    Kind::Gateway,
-    Kind::HttpRoute,
-    Kind::GrpcRoute,
-    Kind::Ingress,
-    Kind::Service,
-];
 
 /// The maximum length of a rule name. The name in the configuration is prefixed with the policy's namespace and name, and must
 /// still fit.
@@ -30,8 +19,7 @@ const RULE_NAME_BYTES_MAX: usize = 190;
 /// All `LimitPolicy` objects, indexed by target.
 pub(crate) struct LimitPolicies<'o> {
     pub(super) policies: Vec<Policy<'o>>,
-    /// The policies that target each object, or a named section of it.
-    by_target: HashMap<(Kind, Name, Option<String>), BTreeSet<PolicyTargetId>>,
+    pub(crate) targets: TargetIndex,
 }
 
 /// One parsed `LimitPolicy`.
@@ -56,52 +44,27 @@ pub(super) struct PolicyRule {
 
 impl<'o> LimitPolicies<'o> {
     pub(crate) fn read(objects: &'o Objects, notes: &mut Vec<String>) -> Self {
-        let mut by_target = HashMap::<_, BTreeSet<_>>::new();
-        let mut policies = Vec::new();
-        for object in objects.parse_all::<LimitPolicySpec>(Kind::LimitPolicy, notes) {
-            for (index, target) in object.spec.target_refs.iter().enumerate() {
-                if let Some(kind) = target_kind(target) {
-                    let name = Name::new(&*object.name.namespace, &*target.name);
-                    let key = (kind, name, target.section_name.clone());
-                    by_target.entry(key).or_default().insert((policies.len(), index));
-                }
-            }
-            policies.push(Policy::new(object));
+        let parsed = objects.parse_all::<LimitPolicySpec>(Kind::LimitPolicy, notes);
+        Self {
+            targets: TargetIndex::new(Kind::LimitPolicy, &parsed),
+            policies: parsed.into_iter().map(Policy::new).collect(),
         }
-        Self { policies, by_target }
     }
 
-    /// Returns the policies of `listener` of `gateway`. A `sectionName` never selects a listener of a `ListenerSet`.
-    pub(crate) fn for_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<PolicyTargetId> {
-        let section = self.for_target(Kind::Gateway, gateway, Some(&listener.name));
-        let whole = self.for_target(Kind::Gateway, gateway, None);
-        whole
-            .chain(section.filter(|_| listener.listener_set_index.is_none()))
-            .collect()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.policies.is_empty()
     }
 
     /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
-        let of_route = sections.flat_map(|section| self.for_target(route.kind, route.name, section));
+        let of_route = sections.flat_map(|section| self.targets.for_target(route.kind, route.name, section));
         let services = route.referenced_services.iter();
-        let of_services = services.flat_map(|service| self.for_target(Kind::Service, service, None));
+        let of_services = services.flat_map(|service| self.targets.for_target(Kind::Service, service, None));
         let mut rules = of_route
             .chain(of_services)
             .flat_map(|(policy, _)| &self.policies[policy].rules);
         rules.any(|rule| rule.rule_config.as_ref().is_some_and(is_enforcing))
-    }
-
-    pub(super) fn for_target(
-        &self,
-        kind: Kind,
-        name: &Name,
-        section: Option<&str>,
-    ) -> impl Iterator<Item = PolicyTargetId> + '_ {
-        // Avoids allocations for thousands of routes if there are no policies.
-        let key = (!self.by_target.is_empty()).then(|| (kind, name.clone(), section.map(str::to_owned)));
-        let attached = key.and_then(|key| self.by_target.get(&key));
-        attached.into_iter().flatten().copied()
     }
 }
 
@@ -111,37 +74,43 @@ impl<'o> Policy<'o> {
         let Name { namespace, name } = object.name;
         let mut taken = BTreeSet::new();
         let mut problems = Vec::new();
-        let rules = object.spec.rules.iter().enumerate().map(|(index, value)| {
-            let mut item = rule_from_object(&origin, value);
-            let label = text_at(&item, "name");
-            let mut label = label.map_or_else(|| index.to_string(), str::to_owned);
-            let is_plain = is_alphanumeric_or(&label, "-_.");
-            if !is_plain || label.len() > RULE_NAME_BYTES_MAX || !taken.insert(label.clone()) {
-                label = format!("{index}_");
-                problems.push(format!(
-                    "rule {index} has an invalid or duplicate name (it is enforced as `{label}`)"
-                ));
-            }
-            // Kubernetes names have no underscores, so the result is unambiguous.
-            item.set("name", format!("{namespace}_{name}_{label}"));
-            if let Some(set) = text_at(&item, "one_of").map(str::to_owned) {
-                item.set("one_of", format!("{namespace}_{name}_{set}"));
-            }
-            let is_default = item.take("default");
-            for key in ["route", "upstream"] {
-                if item.take(key).is_some() {
+        let rules = object
+            .spec
+            .settings
+            .rules
+            .iter()
+            .enumerate()
+            .map(|(index, value)| {
+                let mut item = rule_from_object(&origin, value);
+                let label = text_at(&item, "name");
+                let mut label = label.map_or_else(|| index.to_string(), str::to_owned);
+                let is_plain = is_alphanumeric_or(&label, "-_.");
+                if !is_plain || label.len() > RULE_NAME_BYTES_MAX || !taken.insert(label.clone()) {
+                    label = format!("{index}_");
                     problems.push(format!(
-                        "`{key}` is not allowed in a rule and is ignored; use `targetRefs`"
+                        "rule {index} has an invalid or duplicate name (it is enforced as `{label}`)"
                     ));
                 }
-            }
-            PolicyRule {
-                label,
-                is_overridable_default: is_default.is_some_and(|item| item.as_text() == Some("true")),
-                rule_config: Some(item),
-                fails_routes_closed: false,
-            }
-        });
+                // Kubernetes names have no underscores, so the result is unambiguous.
+                item.set("name", format!("{namespace}_{name}_{label}"));
+                if let Some(set) = text_at(&item, "one_of").map(str::to_owned) {
+                    item.set("one_of", format!("{namespace}_{name}_{set}"));
+                }
+                let is_default = item.take("default");
+                for key in ["route", "upstream"] {
+                    if item.take(key).is_some() {
+                        problems.push(format!(
+                            "`{key}` is not allowed in a rule and is ignored; use `targetRefs`"
+                        ));
+                    }
+                }
+                PolicyRule {
+                    label,
+                    is_overridable_default: is_default.is_some_and(|item| item.as_text() == Some("true")),
+                    rule_config: Some(item),
+                    fails_routes_closed: false,
+                }
+            });
         let rules = rules.collect();
         Self {
             rules,
@@ -154,12 +123,4 @@ impl<'o> Policy<'o> {
     pub(super) fn has_rules(&self) -> bool {
         self.rules.iter().any(|rule| rule.rule_config.is_some())
     }
-}
-
-pub(super) fn target_kind(target: &PolicyTarget) -> Option<Kind> {
-    let is_meant = |kind: &Kind| {
-        let resource = kind.resource();
-        resource.group == target.group && resource.kind == target.kind
-    };
-    TARGET_KINDS.into_iter().find(is_meant)
 }

@@ -4,42 +4,26 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
-use weir_config::{Pattern, rule_object_schema};
+use weir_config::rule_object_schema;
 
-use crate::resources::{GATEWAY_API_GROUP, array_items};
+use crate::policy::schema::{TargetSchema, rejection, text};
+use crate::resources::array_items;
 
-const WRONG_GROUP_ERROR: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
-const SERVICE_SECTION_ERROR: &str = "sectionName is not supported for Services";
+const TARGETS: TargetSchema = TargetSchema {
+    kinds: &["Gateway", "HTTPRoute", "GRPCRoute", "Ingress", "Service"],
+    kind_without_sections: "Service",
+    section_error: "sectionName is not supported for Services",
+};
 const DUPLICATE_NAME_ERROR: &str = "rule names must be unique";
 
 /// Returns the OpenAPI schema of `spec`.
 pub(crate) fn spec_schema() -> Value {
-    let text = |description: &str| json!({"type": "string", "description": description});
     let mut rule = rule_object_schema();
     rule["properties"]["name"] =
         text("Rule name, unique within the policy. Renaming a rule resets its counters.");
     rule["properties"]["name"]["pattern"] = json!("^[A-Za-z0-9._-]+$");
     rule["properties"]["name"]["maxLength"] = json!(190);
     rule["properties"]["default"] = json!({"type": "boolean", "description": "If true, the rule does not apply where a policy targets a more specific resource."});
-    let mut target = json!({
-        "type": "object",
-        "required": ["kind", "name"],
-        "properties": {
-            "group": text("gateway.networking.k8s.io for Gateway, HTTPRoute and GRPCRoute; networking.k8s.io for Ingress; empty for Service."),
-            "kind": text("Gateway, HTTPRoute, GRPCRoute, Ingress or Service."),
-            "name": text("Name of the target, in the policy's namespace."),
-            "sectionName": text("Listener name for a Gateway, or rule name for a route."),
-        },
-    });
-    target["properties"]["kind"]["enum"] = json!(["Gateway", "HTTPRoute", "GRPCRoute", "Ingress", "Service"]);
-    target["properties"]["group"]["maxLength"] = json!(253);
-    target["x-kubernetes-validations"] = json!([
-        {
-            "rule": "(has(self.group) ? self.group : '') == (self.kind == 'Service' ? '' : self.kind == 'Ingress' ? 'networking.k8s.io' : 'gateway.networking.k8s.io')",
-            "message": WRONG_GROUP_ERROR,
-        },
-        {"rule": "self.kind != 'Service' || !has(self.sectionName)", "message": SERVICE_SECTION_ERROR},
-    ]);
     let unique_names = json!([{
         "rule": "self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && b.name == a.name))",
         "message": DUPLICATE_NAME_ERROR,
@@ -48,7 +32,7 @@ pub(crate) fn spec_schema() -> Value {
         "type": "object",
         "required": ["targetRefs", "rules"],
         "properties": {
-            "targetRefs": {"type": "array", "minItems": 1, "maxItems": 16, "items": target},
+            "targetRefs": TARGETS.schema(),
             "rules": {"type": "array", "minItems": 1, "maxItems": 16, "items": rule, "x-kubernetes-validations": unique_names},
         },
     })
@@ -57,101 +41,11 @@ pub(crate) fn spec_schema() -> Value {
 /// Returns the first reason for which the API server, with kubectl's strict field validation, would reject this `spec`.
 pub(crate) fn validate(spec: &Value) -> Result<(), String> {
     static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema);
-    let rejected = |(path, problem): (String, String)| format!("the API server rejects `{path}`: {problem}");
-    check_schema(spec, &SCHEMA, "spec")
-        .and_then(|()| check_cel_rules(spec))
-        .map_err(rejected)
-}
-
-/// Checks `value` against the schema keywords that [`spec_schema`] uses. An error holds the field path and the message.
-fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String, String)> {
-    if let Some(problem) = shallow_schema_violation(value, schema) {
-        return Err((path.to_owned(), problem));
-    }
-    if schema["type"].is_null() {
-        return Ok(());
-    }
-    for (index, item) in array_items(value).enumerate() {
-        check_schema(item, &schema["items"], &format!("{path}[{index}]"))?;
-    }
-    for (key, field) in value.as_object().into_iter().flatten() {
-        let path = format!("{path}.{key}");
-        let property = schema["properties"].get(key);
-        match property.or(schema.get("additionalProperties")) {
-            Some(schema) => check_schema(field, schema, &path)?,
-            None => return Err((path, "unknown field".to_owned())),
-        }
-    }
-    Ok(())
-}
-
-/// Returns the schema violation of `value` itself, without checking its fields and items.
-fn shallow_schema_violation(value: &Value, schema: &Value) -> Option<String> {
-    let expected = schema["type"].as_str()?;
-    let has_type = match expected {
-        "array" => value.is_array(),
-        "boolean" => value.is_boolean(),
-        "integer" => value.as_f64().is_some_and(|number| number.fract() == 0.0),
-        "number" => value.is_number(),
-        "object" => value.is_object(),
-        _ => value.is_string(),
-    };
-    if !has_type {
-        return Some(format!("it must be of type {expected}"));
-    }
-    let allowed = schema["enum"].as_array();
-    if allowed.is_some_and(|values| !values.contains(value)) {
-        return Some(format!("it must be one of {}", schema["enum"]));
-    }
-    let missing = |schema: &Value| {
-        array_items(&schema["required"])
-            .find(|key| value[key.as_str().unwrap_or_default()].is_null())
-            .cloned()
-    };
-    let alternatives: Option<Vec<_>> = array_items(&schema["anyOf"]).map(missing).collect();
-    let missing = missing(schema).map(|key| vec![key]).or(alternatives);
-    let missing: Vec<_> = missing.iter().flatten().map(Value::to_string).collect();
-    if !missing.is_empty() {
-        return Some(format!("it needs {}", missing.join(" or ")));
-    }
-    let characters = value.as_str().map(|text| text.chars().count());
-    let length = value.as_array().map(Vec::len).or(characters);
-    let length = length.and_then(|length| json!(length).as_f64());
-    let size = value.as_f64().or(length);
-    let bound = |keys: [&str; 3]| keys.into_iter().find_map(|key| schema[key].as_f64());
-    let subject = if value.is_number() { "it" } else { "its length" };
-    if let Some(least) = bound(["minimum", "minItems", "minLength"]).filter(|least| size < Some(*least)) {
-        return Some(format!("{subject} must be at least {least}"));
-    }
-    if let Some(most) = bound(["maximum", "maxItems", "maxLength"]).filter(|most| size > Some(*most)) {
-        return Some(format!("{subject} must be at most {most}"));
-    }
-    let pattern = Pattern::try_new(schema["pattern"].as_str()?).ok()?;
-    let text = value.as_str()?;
-    (!pattern.matches(text.as_bytes())).then(|| format!("it must match `{}`", pattern.as_str()))
-}
-
-/// Checks `spec` as the CEL expressions in [`spec_schema`] do.
-fn check_cel_rules(spec: &Value) -> Result<(), (String, String)> {
-    for (index, target) in array_items(&spec["targetRefs"]).enumerate() {
-        let group = match target["kind"].as_str() {
-            Some("Service") => "",
-            Some("Ingress") => "networking.k8s.io",
-            _ => GATEWAY_API_GROUP,
-        };
-        let problem = if target["group"].as_str().unwrap_or_default() != group {
-            WRONG_GROUP_ERROR
-        } else if group.is_empty() && !target["sectionName"].is_null() {
-            SERVICE_SECTION_ERROR
-        } else {
-            continue;
-        };
-        return Err((format!("spec.targetRefs[{index}]"), problem.to_owned()));
-    }
+    TARGETS.validate(spec, &SCHEMA)?;
     let mut names = BTreeSet::new();
     let mut written = array_items(&spec["rules"]).filter_map(|rule| rule["name"].as_str());
     match written.all(|name| names.insert(name)) {
         true => Ok(()),
-        false => Err(("spec.rules".to_owned(), DUPLICATE_NAME_ERROR.to_owned())),
+        false => Err(rejection("spec.rules", DUPLICATE_NAME_ERROR)),
     }
 }

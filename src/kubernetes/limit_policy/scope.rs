@@ -1,11 +1,15 @@
 //! Finds the proxy routes and upstreams that each rule of a `LimitPolicy` applies to, and validates the rule for them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_config::Config;
 use weir_config::document::Item;
 
 use super::policies::LimitPolicies;
-use crate::document::text_at;
+use crate::document::{put_unless_empty, text_at};
+use crate::kong::KongConfig;
+use crate::policy::KnownConsumers;
 use crate::resources::{Kind, Name};
 use crate::route_model::Route;
 use crate::route_table::{PolicyTargetId, ProxyRoute, RouteTable};
@@ -26,26 +30,22 @@ enum TargetLevel {
 struct RuleScope {
     /// The names of the proxy routes.
     route_names: Vec<String>,
-    /// The names of the proxy's upstreams for each Service. The flag is true if a route to that upstream requires
-    /// authentication.
-    upstreams: BTreeMap<Name, BTreeMap<String, bool>>,
-    /// Whether any of the routes requires authentication.
-    requires_auth: bool,
+    /// The names of the proxy's upstreams for each Service, each with the most settings that rules can depend on, such as `auth`,
+    /// among its routes.
+    upstreams: BTreeMap<Name, BTreeMap<String, usize>>,
+    /// The names of the proxy routes that forward to those upstreams.
+    upstream_route_names: Vec<String>,
 }
 
 impl LimitPolicies<'_> {
-    /// Returns the rate limit rules for the routes in `table`, and the effects of the policies. `common` has the other
-    /// configuration sections.
+    /// Returns the rate limit rules for the routes in `table`, and the effects of the policies.
     pub(crate) fn build_rate_limit_rules(
-        &mut self,
+        &self,
         table: &RouteTable<'_>,
         routes: &[Route<'_>],
-        common: &Item,
-        requires_auth: &dyn Fn(&ProxyRoute<'_>) -> bool,
+        kong: &KongConfig,
     ) -> (Vec<Item>, PolicyEffects) {
-        let (scopes, _) = self.rule_scopes(table, routes, requires_auth);
-        self.validate(&scopes, common);
-        let (scopes, mut effects) = self.rule_scopes(table, routes, requires_auth);
+        let (scopes, mut effects) = self.rule_scopes(table, routes, kong);
         let mut rules = Vec::new();
         for ((policy, rule), scope) in &scopes {
             let policy = &self.policies[*policy];
@@ -68,7 +68,7 @@ impl LimitPolicies<'_> {
         &self,
         table: &RouteTable<'_>,
         routes: &[Route<'_>],
-        requires_auth: &dyn Fn(&ProxyRoute<'_>) -> bool,
+        kong: &KongConfig,
     ) -> (BTreeMap<(usize, usize), RuleScope>, PolicyEffects) {
         let mut scopes = BTreeMap::<(usize, usize), RuleScope>::new();
         let mut effects = PolicyEffects::default();
@@ -77,7 +77,8 @@ impl LimitPolicies<'_> {
                 continue;
             };
             let (route, label) = (&routes[route], &*routes[route].rules[rule].label);
-            let has_auth = requires_auth(one);
+            let input_count =
+                one.policy_settings.len() + usize::from(kong.requires_auth(one.plugin_set_index));
             let attached = self.policies_for(one, route, label);
             // An invalid policy must not switch off the defaults of less specific targets.
             let effective = attached
@@ -96,17 +97,17 @@ impl LimitPolicies<'_> {
                     effects.used_targets.extend(used);
                     let scope = scopes.entry((*policy, index)).or_default();
                     scope.route_names.push(one.name.clone());
-                    scope.requires_auth |= has_auth;
                 }
             }
             for upstream in one.action.upstreams() {
-                for (policy, target) in self.for_target(Kind::Service, &upstream.service, None) {
+                for (policy, target) in self.targets.for_target(Kind::Service, &upstream.service, None) {
                     effects.used_targets.insert((policy, target));
                     for index in 0..self.policies[policy].rules.len() {
                         let scope = scopes.entry((policy, index)).or_default();
                         let upstreams = scope.upstreams.entry(upstream.service.clone()).or_default();
-                        *upstreams.entry(upstream.name()).or_default() |= has_auth;
-                        scope.requires_auth |= has_auth;
+                        let most = upstreams.entry(upstream.name()).or_default();
+                        *most = input_count.max(*most);
+                        scope.upstream_route_names.push(one.name.clone());
                     }
                 }
             }
@@ -123,7 +124,7 @@ impl LimitPolicies<'_> {
         route: &Route<'_>,
         label: &str,
     ) -> BTreeMap<usize, (TargetLevel, Vec<usize>)> {
-        let via = one.limit_policies.iter().copied().map(|(policy, target)| {
+        let via = self.targets.inherited_by(one).map(|(policy, target)| {
             let section = &self.policies[policy].object.spec.target_refs[target].section_name;
             let level = section
                 .as_ref()
@@ -131,7 +132,7 @@ impl LimitPolicies<'_> {
             (policy, target, level)
         });
         let of = |section, level| {
-            let attached = self.for_target(route.kind, route.name, section);
+            let attached = self.targets.for_target(route.kind, route.name, section);
             attached.map(move |(policy, target)| (policy, target, level))
         };
         let all = via
@@ -145,7 +146,7 @@ impl LimitPolicies<'_> {
         }
         let services = one.action.upstreams().map(|upstream| &upstream.service);
         let has_limits = |service: &Name| {
-            let mut attached = self.for_target(Kind::Service, service, None);
+            let mut attached = self.targets.for_target(Kind::Service, service, None);
             attached.find(|(policy, _)| self.policies[*policy].has_rules())
         };
         let first: Option<Vec<_>> = services.map(has_limits).collect();
@@ -157,19 +158,31 @@ impl LimitPolicies<'_> {
         attached
     }
 
-    /// Reduces each policy to its valid parts. Its rules are validated together, because they can refer to each other.
-    fn validate(&mut self, scopes: &BTreeMap<(usize, usize), RuleScope>, common: &Item) {
-        let groups = self.policies.iter().enumerate().map(|(policy_index, policy)| {
-            let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
-                let scope = scopes.get(&(policy_index, index));
-                let requires_auth = scope.is_none_or(|scope| scope.requires_auth);
+    /// Reduces each policy to the parts that are valid on its routes in `config`. Its rules are validated together, because they
+    /// can refer to each other.
+    pub(crate) fn validate(
+        &mut self,
+        table: &RouteTable<'_>,
+        routes: &[Route<'_>],
+        kong: &KongConfig,
+        config: &Config,
+        consumers: &KnownConsumers<'_>,
+    ) {
+        let (scopes, _) = self.rule_scopes(table, routes, kong);
+        let groups = self.policies.iter().enumerate().map(|(index, policy)| {
+            let names: BTreeSet<_> = scopes
+                .range((index, 0)..(index + 1, 0))
+                .flat_map(|(_, scope)| scope.route_names.iter().chain(&scope.upstream_route_names))
+                .collect();
+            let rules = policy.rules.iter().filter_map(|rule| {
                 let mut item = rule.rule_config.clone()?;
-                item.set("route", dry_run::STUB_ROUTES[usize::from(requires_auth)]);
+                let route_names = Item::texts(item.origin(), &names);
+                put_unless_empty(&mut item, "route", route_names);
                 Some(item)
             });
             rules.collect()
         });
-        let checked = dry_run::rules(groups.collect(), common);
+        let checked = dry_run::rules(groups.collect(), config);
         for (policy, checked) in self.policies.iter_mut().zip(checked) {
             let rules = policy.rules.iter_mut().filter(|rule| rule.rule_config.is_some());
             for (rule, checked) in rules.zip(checked) {
@@ -177,6 +190,9 @@ impl LimitPolicies<'_> {
                 for problem in &checked.problems {
                     let message = format!("rule `{label}`: {problem} ({effect})");
                     policy.problem_messages.push(message);
+                }
+                for problem in checked.rule.iter().flat_map(|item| consumers.unknown_in(item)) {
+                    policy.problem_messages.push(format!("rule `{label}`: {problem}"));
                 }
                 rule.fails_routes_closed = checked.fails_routes_closed;
                 rule.rule_config = checked.rule.map(|mut item| {
@@ -222,7 +238,9 @@ impl RuleScope {
         let name = text_at(rule, "name").unwrap_or_default();
         for (service, upstreams) in &self.upstreams {
             // The rule applies to all upstreams of the Service, but is validated against the one that it names.
-            let Some((upstream, _)) = upstreams.iter().min_by_key(|(_, requires_auth)| !**requires_auth)
+            let Some((upstream, _)) = upstreams
+                .iter()
+                .min_by_key(|(_, input_count)| Reverse(**input_count))
             else {
                 continue;
             };

@@ -41,11 +41,13 @@ pub enum Kind {
     KongConsumerGroup,
     /// A `ListenerSet`, which adds listeners to a Gateway.
     ListenerSet,
+    /// A `RoutePolicy`, which attaches authentication and request body settings to other objects.
+    RoutePolicy,
 }
 
 impl Kind {
     /// All supported kinds.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::GatewayClass,
         Self::Gateway,
         Self::HttpRoute,
@@ -65,6 +67,7 @@ impl Kind {
         Self::KongConsumer,
         Self::KongConsumerGroup,
         Self::ListenerSet,
+        Self::RoutePolicy,
     ];
 
     /// Returns the API group, version and names of this kind.
@@ -86,6 +89,7 @@ impl Kind {
             Self::IngressClass => ("networking.k8s.io", "v1", "ingressclasses", "IngressClass"),
             Self::Ingress => ("networking.k8s.io", "v1", "ingresses", "Ingress"),
             Self::LimitPolicy => (WEIR_GROUP, "v1alpha1", "limitpolicies", "LimitPolicy"),
+            Self::RoutePolicy => (WEIR_GROUP, "v1alpha1", "routepolicies", "RoutePolicy"),
             Self::KongPlugin => (KONG_GROUP, "v1", "kongplugins", "KongPlugin"),
             Self::KongClusterPlugin => (KONG_GROUP, "v1", "kongclusterplugins", "KongClusterPlugin"),
             Self::KongConsumer => (KONG_GROUP, "v1", "kongconsumers", "KongConsumer"),

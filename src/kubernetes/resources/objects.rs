@@ -61,6 +61,8 @@ pub struct Objects {
     by_kind: BTreeMap<Kind, BTreeMap<Name, Manifest>>,
     /// Whether the objects are the input of `weir check`, which may lack objects that the cluster has.
     is_partial: bool,
+    /// Whether the node could not list the `RoutePolicy` objects, so that some may be missing.
+    pub may_lack_route_policies: bool,
 }
 
 impl Objects {

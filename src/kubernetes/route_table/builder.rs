@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_precedence::HostClaims;
-use super::table::{GatewayPort, PolicyTargetId, ProxyRoute, RouteTable};
+use super::table::{GatewayPort, ListenerPolicies, ProxyRoute, RouteTable};
 use crate::backend::Upstream;
 use crate::gateway_api::{Attachment, Gateway, INGRESS_GATEWAY, Listener, ServiceState};
 use crate::resources::{Hostname, Kind, Name, with_hash};
@@ -23,20 +23,20 @@ struct RuleVariant {
     /// The indexes of the matches in the rule.
     match_indexes: Vec<usize>,
     port: Option<u16>,
-    limit_policies: BTreeSet<PolicyTargetId>,
+    listener_policies: ListenerPolicies,
     /// The index of the Gateway whose client certificate the backends get.
     client_cert_gateway_index: Option<usize>,
     /// Whether the backends are called over TLS because the listener uses TLS.
     uses_listener_tls: bool,
 }
 
-/// Builds the table of `routes`, which are in the order of precedence. `policies_of` returns the limit policies of a Gateway's listener.
+/// Builds the table of `routes`, which are in the order of precedence. `policies_of` returns the policies of a Gateway's listener.
 pub(crate) fn build<'r>(
     gateways: &[Gateway<'_>],
     entrances: &[ServiceState],
     routes: &'r [Route<'_>],
     attachments: &[Vec<Attachment>],
-    policies_of: impl Fn(&Name, &Listener) -> BTreeSet<PolicyTargetId>,
+    policies_of: impl Fn(&Name, &Listener) -> ListenerPolicies,
 ) -> RouteTable<'r> {
     let of_host = |socket: &GatewayPort, host: &Hostname| {
         let gateway = &gateways[socket.gateway_index];
@@ -146,7 +146,7 @@ fn split_into_variants(
     rule: &Rule,
     sockets: &[GatewayPort],
     claims: &mut [HostClaims],
-    limits: &dyn Fn(&GatewayPort, &Hostname) -> BTreeSet<PolicyTargetId>,
+    limits: &dyn Fn(&GatewayPort, &Hostname) -> ListenerPolicies,
 ) -> BTreeMap<RuleVariant, Vec<String>> {
     let redirect = rule.action.filters.redirect.as_ref();
     let needs_port = redirect.is_some_and(|redirect| redirect.uses_listener_port);
@@ -165,7 +165,7 @@ fn split_into_variants(
                     hosts,
                     match_indexes: matches.clone(),
                     port: needs_port.then_some(socket.port),
-                    limit_policies: limits,
+                    listener_policies: limits,
                     client_cert_gateway_index: (needs_client && socket.presents_backend_client_cert)
                         .then_some(socket.gateway_index),
                     uses_listener_tls: may_follow_tls && socket.has_tls,
@@ -223,7 +223,9 @@ fn proxy_route<'r>(
         matches: matches.cloned().collect(),
         priority: variant.priority,
         redirect_port: variant.port,
-        limit_policies: variant.limit_policies,
+        listener_policies: variant.listener_policies,
+        policy_settings: Vec::new(),
+        policy_error: None,
         plugin_set_index: rule.plugin_set_index,
         source_rule: None,
         action,

@@ -56,8 +56,12 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) priority: u16,
     /// The client-facing port, if a redirect includes it.
     pub(super) redirect_port: Option<u16>,
-    /// The `LimitPolicy` targets on the route's Gateway or listener.
-    pub(crate) limit_policies: BTreeSet<PolicyTargetId>,
+    /// The policy targets on the route's Gateway or listener.
+    pub(crate) listener_policies: ListenerPolicies,
+    /// The settings from `RoutePolicy` objects.
+    pub(crate) policy_settings: Vec<(&'static str, Item)>,
+    /// The reason why a `RoutePolicy` cannot be enforced, so that the route rejects all requests.
+    pub(crate) policy_error: Option<String>,
     /// The index of the route's set of Kong plugins.
     pub(crate) plugin_set_index: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
@@ -100,6 +104,12 @@ impl RouteTable<'_> {
             }
         }
         closed
+    }
+
+    /// Returns the names of the proxy listeners of some Gateways. `is_selected` takes the index of a Gateway.
+    pub(crate) fn listener_names(&self, is_selected: impl Fn(usize) -> bool) -> BTreeSet<String> {
+        let ports = self.ports.iter().filter(|port| is_selected(port.gateway_index));
+        ports.map(|port| port.name.clone()).collect()
     }
 
     /// Returns the names of each Ingress's proxy routes, except redirects.
@@ -161,7 +171,7 @@ impl RouteTable<'_> {
         document.put("upstreams", Item::list(&origin, upstreams));
         let routes = self.routes.iter().map(|route| {
             let item = route.to_item(kong);
-            match is_closed(route) {
+            match route.policy_error.is_some() || is_closed(route) {
                 true => closed_route(&item),
                 false => item,
             }
@@ -196,6 +206,9 @@ impl ProxyRoute<'_> {
         }
         if let Some(kong) = kong {
             merge_plugin_settings(&mut item, kong);
+        }
+        for (key, setting) in &self.policy_settings {
+            item.put(*key, setting.clone());
         }
         item
     }
@@ -246,5 +259,8 @@ impl GatewayPort {
     }
 }
 
-/// One target of a `LimitPolicy`: the index of the policy, and the index in its `targetRefs`.
+/// One target of a policy: the index of the policy, and the index in its `targetRefs`.
 pub(crate) type PolicyTargetId = (usize, usize);
+
+/// The policy targets on a Gateway and its listener, each with the kind of its policy.
+pub(crate) type ListenerPolicies = BTreeSet<(Kind, PolicyTargetId)>;

@@ -515,3 +515,23 @@ fn an_access_setting_without_a_value_is_checked_as_empty() {
         );
     }
 }
+
+#[test]
+fn a_policy_of_envoy_gateway_is_reported_if_weir_serves_its_target() {
+    for (controller, of_gateway, of_policy) in [
+        (
+            "weir-gateway.github.io/gateway",
+            CheckResult::Different,
+            CheckResult::Closed,
+        ),
+        ("example.com/other", CheckResult::Skipped, CheckResult::Skipped),
+    ] {
+        let report = check_manifests(&format!(
+            "- {{kind: GatewayClass, metadata: {{name: c}}, spec: {{controllerName: {controller}}}}}
+- {{kind: Gateway, metadata: {{name: public}}, spec: {{gatewayClassName: c, listeners: [{{name: a, port: 80, protocol: HTTP}}]}}}}
+- {{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {{name: jwt}}, spec: {{targetRefs: [{{kind: Gateway, name: public}}]}}}}"
+        ));
+        assert_eq!(check_result_of(&report, "/public").0, of_gateway);
+        assert_eq!(check_result_of(&report, "/jwt").0, of_policy);
+    }
+}

@@ -149,6 +149,11 @@ fn a_deny_list_is_enforced_or_its_routes_are_closed() {
             json!(["10.0.0.0/8"]),
         ),
         ("windows: 5/minute, deny: [10.0.0.0/8, 10.0.0.0/33]", Value::Null),
+        ("windows: 5/minute, deny: 'addresses:ranges.txt'", Value::Null),
+        (
+            "windows: 5/minute, deny: [10.0.0.0/8], matches: [{path: /a}, {pathRegex: '('}]",
+            Value::Null,
+        ),
         ("windows: 5/minute, deny: [0.0.0.0/0, '::/0']", Value::Null),
         (
             "windows: 5/minute, for: nonsense, deny: [10.0.0.0/8]",

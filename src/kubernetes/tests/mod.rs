@@ -12,6 +12,7 @@ mod kong;
 mod limit_policy;
 mod migration;
 mod node_conflicts;
+mod route_policy;
 mod timeouts;
 
 use std::cmp::Reverse;

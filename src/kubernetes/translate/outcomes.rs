@@ -68,6 +68,8 @@ impl RouteOutcomes {
                 Some(problem.message.clone())
             } else if rejection.is_some() {
                 rejection.cloned()
+            } else if one.policy_error.is_some() {
+                one.policy_error.clone()
             } else if effects.fails_route_closed(one) {
                 Some(POLICY_FAIL_CLOSED_MESSAGE.to_owned())
             } else if !rule.action.is_server_error() {

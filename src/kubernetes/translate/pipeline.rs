@@ -15,14 +15,16 @@ use crate::gateway_api::{
 };
 use crate::ingress::{self, Ingresses};
 use crate::kong;
-use crate::limit_policy::LimitPolicies;
+use crate::limit_policy::{LimitPolicies, PolicyEffects};
 use crate::options::Options;
+use crate::policy::{KnownConsumers, PolicyWarnings, StatusContext, find_warnings};
 use crate::report::{
     Diagnostics, Event, StatusCollector, StatusUpdate, UnenforcedMessages, UnenforcedObject,
 };
 use crate::resources::{CertificateLoader, Kind, Name, Objects, ReferenceGrants, origin_key, unsupported};
 use crate::route_model::Route;
-use crate::route_table::{self, ProxyRoute};
+use crate::route_policy::RoutePolicies;
+use crate::route_table::{self, ProxyRoute, RouteTable};
 use crate::validation::{RejectedConfigEntry, dry_run, repair, rule_names};
 
 /// The result of the translation.
@@ -106,6 +108,7 @@ fn run_pipeline(
     };
     let mut routes = routes::read_routes(objects, backends, &mut notes);
     let mut limits = LimitPolicies::read(objects, &mut notes);
+    let mut route_policies = RoutePolicies::read(objects, backends, options, &mut notes);
     let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
     let mut attachments = attachment::attach_routes(&routes, &gateways, objects);
@@ -125,7 +128,12 @@ fn run_pipeline(
     notes.extend(kong_config.conversion_error.clone());
     diagnostics.warnings.append(&mut kong_config.warnings);
     diagnostics.unenforced.extend(kong_config.unenforced.drain(..));
-    let policies_of = |gateway: &Name, listener: &Listener| limits.for_listener(gateway, listener);
+    let policies_of = |gateway: &Name, listener: &Listener| {
+        let of_limits = limits.targets.for_listener(gateway, listener);
+        of_limits
+            .chain(route_policies.targets.for_listener(gateway, listener))
+            .collect()
+    };
     let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
     for index in &table.unserved_gateways {
         let gateway = gateways[*index].object.name;
@@ -135,32 +143,63 @@ fn run_pipeline(
     }
     let restricted = ingresses.names_restricting_access();
     let exposed = table.fail_exposed_paths_closed(&routes, &restricted);
+    route_policies.attach(&mut table, &routes, &gateways, &kong_config, &mut diagnostics);
     let mut common = options.config_for_rule_validation();
-    let sections = &kong_config.global_sections;
-    for (key, item) in sections.iter().filter(|(key, _)| *key != "all_routes") {
-        common.put(*key, item.clone());
+    let mut kong_consumers = Item::section(&Origin::Nowhere);
+    for (key, item) in &kong_config.global_sections {
+        match *key {
+            "all_routes" => common.put(*key, item.clone()),
+            _ => kong_consumers.put(*key, item.clone()),
+        }
     }
-    let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set_index);
-    let (mut rules, effects) = limits.build_rate_limit_rules(&table, &routes, &common, &requires_auth);
-    limits.report_problems(&effects, &mut diagnostics.unenforced);
+    let consumers = KnownConsumers::new(options.node_config.as_deref(), &kong_consumers);
+    route_policies.report_problems(&consumers, &mut diagnostics.unenforced);
+    let assemble_routes = |table: &RouteTable<'_>, effects: &PolicyEffects| {
+        let mut document = table.to_config_document(
+            &gateways,
+            &kong_config,
+            |route| effects.fails_route_closed(route),
+            options,
+        );
+        put_all(&mut document, common.entries());
+        document
+    };
+    let validate = |assemble: &dyn Fn() -> Item| {
+        repair::validate_and_repair(assemble, &options.reserved_names, options.has_system_roots)
+    };
     let mut others = kong_config.to_rate_limit_rules(&table.route_names_by_plugin_set());
     others.extend(ingresses.rate_limit_rules(&table.route_names_by_ingress(&routes), options));
-    rules.extend(dry_run::salvage_rules(others, &common, |origin, problem| {
-        report_rule_problem(origin, problem, &mut diagnostics);
-    }));
+    // Only the rules of policies depend on the routes, which are slow to read.
+    let no_routes = RouteTable::default();
+    let needed = if limits.is_empty() { &no_routes } else { &table };
+    if let Ok((config, _)) = validate(&|| assemble_routes(needed, &PolicyEffects::default())).config {
+        limits.validate(&table, &routes, &kong_config, &config, &consumers);
+        others = dry_run::salvage_rules(others, &config, |origin, problem| {
+            report_rule_problem(origin, problem, &mut diagnostics);
+        });
+    }
+    let (mut rules, effects) = limits.build_rate_limit_rules(&table, &routes, &kong_config);
+    limits.report_problems(&effects, &mut diagnostics.unenforced);
+    rules.append(&mut others);
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let is_closed = |route: &ProxyRoute<'_>| effects.fails_route_closed(route);
-        let mut document = table.to_config_document(&gateways, &kong_config, is_closed, options);
-        let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
-        put_all(&mut document, common.entries());
-        put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
+        let mut document = assemble_routes(&table, &effects);
+        put_all(&mut document, kong_consumers.entries());
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
         document
     };
-    let mut validated =
-        repair::validate_and_repair(&assemble, &options.reserved_names, options.has_system_roots);
-    if let Ok(config) = &mut validated.config {
+    let validated = validate(&assemble);
+    let warnings = match &validated.config {
+        Ok((config, layer)) if !limits.is_empty() || !route_policies.is_empty() => {
+            find_warnings(config, layer, options)
+        }
+        _ => PolicyWarnings::new(),
+    };
+    let mut config = validated.config.map(|(config, _)| config);
+    if let (Ok(config), Some(node)) = (&config, &options.node_config) {
+        route_policies.report_unapplied_defaults(&table, &routes, config, node, &mut diagnostics);
+    }
+    if let Ok(config) = &mut config {
         config.counter_names = table.rate_limit_counter_names();
     }
     if let Some(source) = source {
@@ -168,7 +207,7 @@ fn run_pipeline(
     }
     let mut rejected = report_rejections(validated.rejections, &table.routes, &mut diagnostics);
     rejected.extend(exposed);
-    if let (Some(outcomes), Ok(config)) = (outcomes, &validated.config) {
+    if let (Some(outcomes), Ok(config)) = (outcomes, &config) {
         *outcomes = RouteOutcomes::new((&routes, &attachments), &table, (&effects, &rejected), config);
     }
     for (route, rule) in table.omitted_rules {
@@ -178,7 +217,7 @@ fn run_pipeline(
         routes[route].rules[rule].reject(unsupported(message));
     }
     report_restricted_paths(&routes, &restricted, &mut diagnostics.unenforced);
-    let configuration = validated.config.map_err(|errors| {
+    let configuration = config.map_err(|errors| {
         notes.push(format!(
             "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"
         ));
@@ -202,12 +241,27 @@ fn run_pipeline(
         collector.extend(route_status(route, parents, &gateways, options));
     }
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
-    collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
+    let context = StatusContext {
+        unenforced: &diagnostics.unenforced,
+        warnings: &warnings,
+        gateways: &gateways,
+        objects,
+        options,
+    };
+    collector.extend(
+        limits
+            .statuses(&effects, &context)
+            .chain(route_policies.statuses(&context)),
+    );
     let kong_problems = &kong_config.object_problems;
     let kong_statuses = kong::build_status_updates(kong_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
     // This runs after the statuses are built, so that a missing target does not affect the conditions of the other targets.
     limits.report_invalid_targets(objects, &mut diagnostics.unenforced);
+    route_policies.report_invalid_targets(objects, &mut diagnostics.unenforced);
+    for (key, messages) in warnings {
+        collector.add_advisories(messages.into_iter().map(|message| (key.clone(), message)));
+    }
     collector.add_advisories(ingresses.advisory_messages().chain(advice));
     let nginx_settings = ingress::settings_backup_json(objects, options);
     let mut services = Vec::new();
@@ -218,6 +272,7 @@ fn run_pipeline(
         let ignored = services::ignored_metadata_warning(gateway, options);
         diagnostics.warnings.extend(ignored);
     }
+    route_policies.record_targets(&mut services);
     let (statuses, events) = collector.finish(diagnostics.warnings);
     Translation {
         configuration: configuration.ok(),

@@ -1,10 +1,10 @@
-//! Validates routes and rate limit rules in a minimal configuration, before they are combined. In the complete configuration, one
+//! Validates routes and rate limit rules in small batches, before they are combined. In the complete configuration, one
 //! invalid element would invalidate all others.
 
 use std::collections::BTreeMap;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Origin, PathStep};
+use weir_config::{Config, ConfigError, ConfigErrors, Origin, PathStep};
 
 use super::salvage::{root_causes, salvage_rule};
 use crate::document::section_of;
@@ -19,12 +19,9 @@ pub(crate) const BATCH_SIZE: usize = 256;
 /// The name of the placeholder upstream that all routes use in a dry run.
 pub(crate) const STUB_UPSTREAM: &str = "judged";
 
-/// The names of the placeholder routes for rules in a dry run: one without authentication, and one with it.
-pub(crate) const STUB_ROUTES: [&str; 2] = ["open", "guarded"];
-
 /// Validates `routes`, which have neither name nor hosts. Returns the error message of each, or `None` if it is valid.
 pub(crate) fn find_route_errors(routes: &[Item]) -> Vec<Option<String>> {
-    find_problems(routes, &config_from_routes)
+    find_problems(routes, &check_routes)
 }
 
 /// The enforceable part of one rule.
@@ -36,10 +33,10 @@ pub(crate) struct CheckedRule {
     pub(crate) fails_routes_closed: bool,
 }
 
-/// Reduces the rate limit rules in each of `groups` to their valid parts. The rules are validated against the placeholder
-/// routes [`STUB_ROUTES`]. `common` holds the other sections of the configuration.
-pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRule>> {
-    let problems = find_problems(&groups, &|groups| config_from_rules(groups, common));
+/// Reduces the rate limit rules in each of `groups` to their valid parts. The rules are validated against the routes of
+/// `config`.
+pub(crate) fn rules(groups: Vec<Vec<Item>>, config: &Config) -> Vec<Vec<CheckedRule>> {
+    let problems = find_problems(&groups, &|groups| check_rules(groups, config));
     let checked = groups.into_iter().zip(problems).map(|(rules, problem)| {
         let unchanged = |rule| CheckedRule {
             rule: Some(rule),
@@ -47,18 +44,18 @@ pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRul
         };
         let mut rules: Vec<_> = rules.into_iter().map(unchanged).collect();
         if problem.is_some() {
-            repair_rules(&mut rules, common);
+            repair_rules(&mut rules, config);
         }
         rules
     });
     checked.collect()
 }
 
-fn repair_rules(rules: &mut [CheckedRule], common: &Item) {
+fn repair_rules(rules: &mut [CheckedRule], config: &Config) {
     for pass in 0.. {
         let mut remaining: Vec<_> = rules.iter_mut().filter(|one| one.rule.is_some()).collect();
         let group = remaining.iter().filter_map(|one| one.rule.clone()).collect();
-        let Err(errors) = config_from_rules(&[group], common) else {
+        let Err(errors) = check_rules(&[group], config) else {
             return;
         };
         let mut by_rule = BTreeMap::<usize, Vec<_>>::new();
@@ -90,16 +87,16 @@ fn repair_rules(rules: &mut [CheckedRule], common: &Item) {
 /// have a `deny` list.
 pub(crate) fn salvage_rules(
     rules: Vec<Item>,
-    common: &Item,
+    config: &Config,
     mut report: impl FnMut(&Origin, String),
 ) -> Vec<Item> {
     let alone = rules.iter().map(|rule| {
         let mut rule = rule.clone();
         rule.take("one_of");
-        rule.set("route", STUB_ROUTES[1]);
+        rule.take("route");
         vec![rule]
     });
-    let checked = self::rules(alone.collect(), common).into_iter().flatten();
+    let checked = self::rules(alone.collect(), config).into_iter().flatten();
     let restored = rules
         .into_iter()
         .zip(checked)
@@ -128,7 +125,7 @@ pub(crate) fn describe_effect(checked: &CheckedRule) -> &'static str {
     }
 }
 
-type Validator<'r, T> = &'r dyn Fn(&[T]) -> Result<Config, ConfigErrors>;
+type Validator<'r, T> = &'r dyn Fn(&[T]) -> Result<(), ConfigErrors>;
 
 fn find_problems<T>(parts: &[T], read: Validator<'_, T>) -> Vec<Option<String>> {
     let mut problems = vec![None; parts.len()];
@@ -151,22 +148,16 @@ fn bisect_for_problems<T>(parts: &[T], problems: &mut [Option<String>], read: Va
     bisect_for_problems(&parts[middle..], second, read);
 }
 
-fn config_from_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
-    let origin = Origin::Nowhere;
-    let mut document = common.clone();
-    let routes = STUB_ROUTES.map(|name| {
-        let mut route = section_of(&origin, &[("name", &name)]);
-        route.put("hosts", Item::texts(&origin, [format!("{name}.judged")]));
-        route.set("upstream", STUB_UPSTREAM);
-        route.set("auth", if name == "guarded" { "on" } else { "off" });
-        route
-    });
-    set_document_routes(&mut document, routes);
-    document.put("rules", Item::list(&origin, groups.iter().flatten().cloned()));
-    resolve_config(document)
+fn check_rules(groups: &[Vec<Item>], config: &Config) -> Result<(), ConfigErrors> {
+    let mut document = Item::section(&Origin::Nowhere);
+    document.put(
+        "rules",
+        Item::list(&Origin::Nowhere, groups.iter().flatten().cloned()),
+    );
+    config.check_generated_rules(&document.into_layer())
 }
 
-fn config_from_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
+fn check_routes(routes: &[Item]) -> Result<(), ConfigErrors> {
     let origin = Origin::Nowhere;
     let named = routes.iter().enumerate().map(|(index, route)| {
         let mut route = route.clone();
@@ -176,24 +167,11 @@ fn config_from_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
         route
     });
     let mut document = Item::section(&origin);
-    set_document_routes(&mut document, named);
-    resolve_config(document)
-}
-
-/// Adds `routes` to `document`, with the [`STUB_UPSTREAM`] that they forward to.
-fn set_document_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
-    let mut upstream = section_of(&Origin::Nowhere, &[("name", &STUB_UPSTREAM)]);
-    upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
-    document.put("upstreams", Item::list(&Origin::Nowhere, [upstream]));
-    document.put("routes", Item::list(&Origin::Nowhere, routes));
-}
-
-fn resolve_config(document: Item) -> Result<Config, ConfigErrors> {
-    let surroundings = HostInfo {
-        host_name: Some(STUB_UPSTREAM.to_owned()),
-        ..HostInfo::default()
-    };
-    Config::resolve(document.into_layer(), &surroundings)
+    let mut upstream = section_of(&origin, &[("name", &STUB_UPSTREAM)]);
+    upstream.put("targets", Item::texts(&origin, ["http://127.0.0.1:1"]));
+    document.put("upstreams", Item::list(&origin, [upstream]));
+    document.put("routes", Item::list(&origin, named));
+    Config::resolve_generated(&document.into_layer()).map(drop)
 }
 
 /// Formats `error` for the Kubernetes object that caused it. The list and index of the generated element are removed from the

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigErrors, HostInfo, Origin, PathStep, maxima};
+use weir_config::{Config, ConfigErrors, Layer, Origin, PathStep, maxima};
 
 use super::dry_run::error_message;
 use super::salvage::{root_causes, salvage_rule, without_settings_at};
@@ -26,6 +26,9 @@ const LIST_REPAIR_ORDER: [&str; 6] = [
     "rules",
 ];
 
+/// The route settings that rules can depend on.
+const RULE_INPUT_KEYS: [&str; 3] = ["auth", "llm", "read_body"];
+
 /// The response status of a closed route, which rejects all requests.
 const FAIL_CLOSED_STATUS: u16 = 503;
 
@@ -40,8 +43,8 @@ pub(crate) struct RejectedConfigEntry {
 
 /// The outcome of [`validate_and_repair`].
 pub(crate) struct ValidationResult {
-    /// The validated configuration. It is an error only if no single element is at fault.
-    pub(crate) config: Result<Config, ConfigErrors>,
+    /// The validated configuration and its source. It is an error only if no single element is at fault.
+    pub(crate) config: Result<(Config, Layer), ConfigErrors>,
     pub(crate) rejections: Vec<RejectedConfigEntry>,
     /// The document that `config` was read from, if it needed repairs.
     pub(crate) repaired_document: Option<Item>,
@@ -85,21 +88,23 @@ pub(crate) fn validate_and_repair(
     }
 }
 
-fn resolve_config(document: Item) -> Result<Config, ConfigErrors> {
-    let surroundings = HostInfo {
-        host_name: Some("kubernetes".to_owned()),
-        services: true,
-        ..HostInfo::default()
-    };
-    Config::resolve(document.into_layer(), &surroundings)
+fn resolve_config(document: Item) -> Result<(Config, Layer), ConfigErrors> {
+    let layer = document.into_layer();
+    Ok((Config::resolve_generated(&layer)?, layer))
 }
 
-/// Returns a route that matches the same requests as `route` and rejects them. It keeps `auth`, which rules may depend on.
+/// Returns a route that matches the same requests as `route` and rejects them. It keeps the [`RULE_INPUT_KEYS`].
 pub(crate) fn closed_route(route: &Item) -> Item {
     let mut closed = Item::section(route.origin());
-    for key in ["name", "listeners", "hosts", "matches", "auth"] {
+    for key in ["name", "listeners", "hosts", "matches"]
+        .into_iter()
+        .chain(RULE_INPUT_KEYS)
+    {
         if let Some(value) = route.get(key) {
-            closed.put(key, value.clone());
+            let mut value = value.clone();
+            // `llm.models` names upstreams, which a closed route does not have.
+            value.take("models");
+            closed.put(key, value);
         }
     }
     let respond = section_of(route.origin(), &[("status", &FAIL_CLOSED_STATUS)]);
@@ -296,9 +301,14 @@ fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
 /// Replaces an invalid route with one that rejects all requests. Returns `None` if that replacement would be invalid too.
 fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let mut repaired = closed_route(route);
-    let is_in_auth = |path: &&[PathStep]| path.first().is_some_and(|step| step.is_key("auth"));
-    if paths.iter().any(is_in_auth) {
-        repaired.take("auth");
+    for key in RULE_INPUT_KEYS {
+        if paths
+            .iter()
+            .filter_map(|path| path.first())
+            .any(|step| step.is_key(key))
+        {
+            repaired.take(key);
+        }
     }
     (repaired.to_yaml() != route.to_yaml()).then_some(repaired)
 }

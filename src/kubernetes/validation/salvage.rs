@@ -27,7 +27,8 @@ pub(crate) struct SalvagedRule {
 pub(crate) fn salvage_rule(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
     let has_deny = rule.get("deny").is_some() && !is_shadow_rule(rule);
     let mut closes_routes = has_deny && paths.iter().any(|path| removal_weakens_deny_list(rule, path));
-    let Some(mut rest) = without_settings_at(rule, paths).filter(|rest| rest.get("name").is_some()) else {
+    let paths = paths_to_remove(rule, paths);
+    let Some(mut rest) = without_settings_at(rule, &paths).filter(|rest| rest.get("name").is_some()) else {
         return SalvagedRule {
             rule: None,
             fails_routes_closed: has_deny,
@@ -41,13 +42,42 @@ pub(crate) fn salvage_rule(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
             rest.set("headers", "none");
         }
     }
-    // Without its last `for` entry or its scope, the rule would apply to requests that it was not written for.
-    let is_lost = |key: &&str| rule.get(key).is_some() && rest.get(key).is_none();
-    let is_enforceable = has_quota(&rest) && !["for", "route", "upstream"].iter().any(is_lost);
+    let is_enforceable = has_quota(&rest) && !has_lost_condition(rule, &rest);
     SalvagedRule {
         rule: is_enforceable.then_some(rest),
         fails_routes_closed: closes_routes,
     }
+}
+
+/// Whether `rest` lacks a condition of the rule or plan `written`, and so would apply to requests that it was not written for.
+fn has_lost_condition(written: &Item, rest: &Item) -> bool {
+    ["for", "matches", "route", "upstream"]
+        .iter()
+        .any(|key| written.get(key).is_some() && rest.get(key).is_none())
+}
+
+/// Extends the removal of each invalid value to its whole match or plan, if the remainder would select more requests.
+fn paths_to_remove<'p>(rule: &Item, invalid: &[&'p [PathStep]]) -> Vec<&'p [PathStep]> {
+    let mut paths = invalid.to_vec();
+    for path in &mut paths {
+        if let Some(at) = path.iter().position(|step| step.is_key("matches")) {
+            let has_index = matches!(path.get(at + 1), Some(PathStep::Index(_)));
+            *path = &path[..=at + usize::from(has_index)];
+        }
+    }
+    for (index, plan) in elements_at(rule, "overrides").iter().enumerate() {
+        let prefix = [PathStep::Key("overrides".into()), PathStep::Index(index)];
+        let within: Vec<_> = paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(&prefix))
+            .collect();
+        if without_settings_at(plan, &within).is_some_and(|rest| has_lost_condition(plan, &rest)) {
+            for path in paths.iter_mut().filter(|path| path.starts_with(&prefix)) {
+                *path = &path[..prefix.len()];
+            }
+        }
+    }
+    paths
 }
 
 fn has_quota(rule: &Item) -> bool {
@@ -64,7 +94,7 @@ fn removal_weakens_deny_list(rule: &Item, path: &[PathStep]) -> bool {
     };
     let is_first = |key: &&str| path.first().is_some_and(|step| step.is_key(key));
     let Some(key) = ["deny", "for"].into_iter().find(is_first) else {
-        return false;
+        return is_first(&"matches");
     };
     let listed = entries(key);
     let index = match path {
@@ -77,7 +107,7 @@ fn removal_weakens_deny_list(rule: &Item, path: &[PathStep]) -> bool {
     };
     let mut earlier = listed.iter().take(index).flatten();
     let is_redundant = earlier.any(|other| other.covers(selector));
-    // A consumer or group that does not exist matches no request.
+    // Without authentication, a consumer or group matches no request.
     let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| selector.covers(only));
     let matches_nobody = matches!(selector, Selector::Consumer(_) | Selector::Group(_)) && !denies_audience;
     !is_redundant && !matches_nobody
@@ -117,11 +147,19 @@ pub(crate) fn without_settings_at(item: &Item, paths: &[&[PathStep]]) -> Option<
     (matched >= paths.len() && !rest.is_empty()).then_some(rest)
 }
 
-/// Returns the errors to repair first, with their paths. Errors about a whole rule are returned only if no other error remains.
-/// They can be side effects: an invalid setting can make one rule appear to hide another.
+/// Returns the errors to repair first, with their paths. Errors about a whole plan, and then a whole rule, are returned only if no
+/// other error remains. They can be side effects: an invalid setting can make one appear to hide another.
 pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[PathStep], &ConfigError)> {
-    let all = errors.with_paths().map(|(path, error)| (path.steps(), error));
-    let (of_rules, of_parts): (Vec<_>, Vec<_>) =
-        all.partition(|(path, _)| matches!(path, [list, PathStep::Index(_)] if list.is_key("rules")));
-    if of_parts.is_empty() { of_rules } else { of_parts }
+    let rank = |path: &[PathStep]| match path {
+        [list, PathStep::Index(_)] if list.is_key("rules") => 2,
+        [.., list, PathStep::Index(_)] if list.is_key("overrides") => 1,
+        _ => 0,
+    };
+    let mut all: Vec<_> = errors
+        .with_paths()
+        .map(|(path, error)| (path.steps(), error))
+        .collect();
+    let first = all.iter().map(|(path, _)| rank(path)).min();
+    all.retain(|(path, _)| Some(rank(path)) == first);
+    all
 }

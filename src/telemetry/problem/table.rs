@@ -461,7 +461,7 @@ impl Problem {
             Self::KubernetesForbidden { name } => finding!(
                 Now,
                 "kubernetes-forbidden",
-                "{nodes} may not list or watch {name}: changes are not applied, and new pods do not become ready",
+                "{nodes} may not list or watch {name}: changes are not applied, and new pods stay unready or close the affected routes",
                 "grant the service account the RBAC verbs `list` and `watch` on these resources",
             ),
 

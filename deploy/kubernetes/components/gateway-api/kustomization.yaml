@@ -2,7 +2,7 @@
 # a ClusterRole. List it before components/stateful.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-resources: [access.yaml, class.yaml, limitpolicies.yaml]
+resources: [access.yaml, class.yaml, limitpolicies.yaml, routepolicies.yaml]
 patches:
   - target: {kind: Deployment|StatefulSet, name: weir}
     patch: |-

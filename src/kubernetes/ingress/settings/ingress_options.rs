@@ -72,7 +72,7 @@ pub(crate) struct IngressOptions {
     pub(crate) snippet_routes: SnippetRoutes,
     /// Whether the Ingress has an access rule that does not come from the ConfigMap, or overrides one that does.
     pub(crate) has_own_access_rules: bool,
-    /// Whether the Ingress has Kong plugins that may limit or restrict requests.
+    /// Whether the Ingress has Kong plugins or a `RoutePolicy` that may limit or restrict requests.
     pub(crate) has_restricting_plugins: bool,
     pub(crate) upstream_options: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.

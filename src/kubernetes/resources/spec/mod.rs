@@ -5,11 +5,11 @@
 //! - `route`: `HTTPRoute` and `GRPCRoute`.
 //! - `ingress`: `Ingress` and `IngressClass`.
 //! - `kong`: Kong's plugins and consumers.
-//! - `limit_policy`: `LimitPolicy`.
+//! - `policy`: `LimitPolicy` and `RoutePolicy`.
 
 pub(crate) mod core;
 pub(crate) mod gateway;
 pub(crate) mod ingress;
 pub(crate) mod kong;
-pub(crate) mod limit_policy;
+pub(crate) mod policy;
 pub(crate) mod route;

@@ -2,4 +2,5 @@
 
 mod counters;
 mod crd_definition;
+mod file_parity;
 mod targets;

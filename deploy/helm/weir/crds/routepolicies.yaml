@@ -1,0 +1,1 @@
+../../../kubernetes/components/gateway-api/routepolicies.yaml

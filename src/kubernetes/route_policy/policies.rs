@@ -1,0 +1,258 @@
+//! Reads and validates `RoutePolicy` objects, and reports on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use weir_config::document::Item;
+use weir_config::{route_from_object, sanitize_for_message};
+
+use super::merge::is_off;
+use super::recorded_targets::RecordedTargets;
+use super::schema::SETTING_KEYS;
+use crate::backend::{BackendResolver, Upstream};
+use crate::document::{section_of, text_at};
+use crate::options::Options;
+use crate::policy::{KnownConsumers, StatusContext, TargetIndex, report_invalid_targets, target_key};
+use crate::report::{StatusUpdate, UnenforcedMessages};
+use crate::resources::spec::policy::RoutePolicySpec;
+use crate::resources::spec::route::BackendRef;
+use crate::resources::{Kind, ObjectKey, Objects, ParsedObject, is_alphanumeric_or, origin};
+use crate::route_table::PolicyTargetId;
+use crate::validation::dry_run::{self, STUB_UPSTREAM};
+
+/// All `RoutePolicy` objects, oldest first.
+pub(crate) struct RoutePolicies<'o> {
+    pub(super) policies: Vec<Policy<'o>>,
+    pub(crate) targets: TargetIndex,
+    /// The policy targets that at least one route uses.
+    pub(super) used_targets: BTreeSet<PolicyTargetId>,
+    /// The targets of the policies that this node could not list.
+    pub(super) unlisted: RecordedTargets,
+}
+
+/// One parsed `RoutePolicy`.
+pub(super) struct Policy<'o> {
+    pub(super) object: ParsedObject<'o, RoutePolicySpec>,
+    /// The valid settings. Closed routes keep them too, so that the rules that depend on them stay valid.
+    pub(super) settings: BTreeMap<&'static str, Item>,
+    /// The upstream of `external_auth`.
+    pub(super) auth_service: Option<Upstream>,
+    /// The reasons why the policy closes its targets.
+    pub(super) errors: Vec<String>,
+}
+
+impl<'o> RoutePolicies<'o> {
+    pub(crate) fn read(
+        objects: &'o Objects,
+        backends: BackendResolver<'_>,
+        options: &Options,
+        notes: &mut Vec<String>,
+    ) -> Self {
+        let mut parsed = objects.parse_all::<RoutePolicySpec>(Kind::RoutePolicy, notes);
+        parsed.sort_by(|one, other| {
+            one.metadata
+                .creation_timestamp
+                .cmp(&other.metadata.creation_timestamp)
+        });
+        let targets = TargetIndex::new(Kind::RoutePolicy, &parsed);
+        let mut policies: Vec<_> = parsed
+            .into_iter()
+            .map(|object| Policy::new(object, backends))
+            .collect();
+        remove_invalid_settings(&mut policies);
+        Self {
+            unlisted: RecordedTargets::of_unlisted_policies(objects, options),
+            policies,
+            targets,
+            used_targets: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.policies.is_empty()
+    }
+
+    /// Reports the errors and the unknown consumers of the policies that apply to a route.
+    pub(crate) fn report_problems(
+        &self,
+        consumers: &KnownConsumers<'_>,
+        unenforced: &mut UnenforcedMessages,
+    ) {
+        let used: BTreeSet<_> = self.used_targets.iter().map(|(policy, _)| *policy).collect();
+        for policy in used.into_iter().map(|index| &self.policies[index]) {
+            let auth = policy.settings.get("auth").into_iter();
+            let messages = auth.flat_map(|auth| consumers.unknown_in(auth));
+            unenforced.extend(
+                policy
+                    .errors
+                    .iter()
+                    .cloned()
+                    .chain(messages)
+                    .map(|message| (policy.key(), message)),
+            );
+        }
+    }
+
+    /// Reports the targets that do not exist or are not supported.
+    pub(crate) fn report_invalid_targets(&self, objects: &Objects, unenforced: &mut UnenforcedMessages) {
+        for policy in &self.policies {
+            report_invalid_targets(Kind::RoutePolicy, &policy.object, objects, unenforced);
+        }
+    }
+
+    pub(crate) fn statuses(&self, context: &StatusContext<'_>) -> impl Iterator<Item = StatusUpdate<Value>> {
+        self.policies.iter().enumerate().filter_map(|(index, policy)| {
+            context.status(
+                Kind::RoutePolicy,
+                &policy.object,
+                &policy.errors,
+                policy.errors.is_empty(),
+                |target| self.used_targets.contains(&(index, target)),
+            )
+        })
+    }
+
+    /// Records the targets in use on the first of the desired `services`.
+    pub(crate) fn record_targets(&self, services: &mut [Value]) {
+        let mut recorded = self.unlisted.clone();
+        for (policy, target) in &self.used_targets {
+            let object = &self.policies[*policy].object;
+            if let Some(key) = target_key(&object.spec.target_refs[*target], object.name) {
+                recorded.insert(&key, object.name);
+            }
+        }
+        recorded.annotate(services);
+    }
+}
+
+impl<'o> Policy<'o> {
+    fn new(object: ParsedObject<'o, RoutePolicySpec>, backends: BackendResolver<'_>) -> Self {
+        let mut written = settings_of(&object);
+        let mut policy = Self {
+            settings: SETTING_KEYS
+                .into_iter()
+                .filter_map(|key| Some((key, written.take(key)?)))
+                .collect(),
+            auth_service: None,
+            errors: Vec::new(),
+            object,
+        };
+        if let Some(key) = written.keys().next() {
+            policy.reject(&format!("unknown key `{}`", sanitize_for_message(key)));
+        }
+        // As in the file, an empty `allow` must not admit all consumers.
+        if let Some(key) = find_null(&policy.object.spec.settings) {
+            policy.reject(&format!(
+                "`{}` has no value; set one, or remove the key",
+                sanitize_for_message(key)
+            ));
+        }
+        if let Err(problem) = policy.resolve_auth_service(backends) {
+            policy.settings.remove("external_auth");
+            policy.reject(&format!("external_auth.upstream: {problem}"));
+        }
+        policy
+    }
+
+    pub(super) fn key(&self) -> ObjectKey {
+        (Kind::RoutePolicy, self.object.name.clone())
+    }
+
+    fn reject(&mut self, problem: &str) {
+        self.errors
+            .push(format!("{problem} (requests are rejected with 503)"));
+    }
+
+    /// Replaces the `SERVICE:PORT` in `external_auth.upstream` with the name of its upstream.
+    fn resolve_auth_service(&mut self, backends: BackendResolver<'_>) -> Result<(), String> {
+        let Some(section) = self
+            .settings
+            .get_mut("external_auth")
+            .filter(|section| !is_off(section))
+        else {
+            return Ok(());
+        };
+        let reference = text_at(section, "upstream")
+            .and_then(|text| text.split_once(':'))
+            .filter(|(name, _)| is_alphanumeric_or(name, "-"))
+            .and_then(|(name, port)| Some(BackendRef::for_service(name, Some(port.parse().ok()?))))
+            .ok_or(
+                "expected a Service in the policy's namespace and its port number, such as `login:8080`",
+            )?;
+        let upstream = backends
+            .resolve_upstream(&reference, (Kind::RoutePolicy, &self.object.name.namespace))
+            .map_err(|problem| problem.message)?;
+        section.set("upstream", upstream.name());
+        self.auth_service = Some(upstream);
+        Ok(())
+    }
+}
+
+/// Returns the Ingresses on which a policy requires authentication.
+pub(crate) fn protected_ingresses(objects: &Objects) -> BTreeSet<ObjectKey> {
+    let mut protected = BTreeSet::new();
+    for policy in objects.parse_each::<RoutePolicySpec>(Kind::RoutePolicy, &mut Vec::new()) {
+        let settings = settings_of(&policy);
+        if !["auth", "external_auth"]
+            .iter()
+            .filter_map(|key| settings.get(key))
+            .all(is_off)
+        {
+            let targets = policy
+                .spec
+                .target_refs
+                .iter()
+                .filter_map(|target| target_key(target, policy.name));
+            protected.extend(targets.filter(|(kind, _)| *kind == Kind::Ingress));
+        }
+    }
+    protected
+}
+
+fn settings_of(policy: &ParsedObject<'_, RoutePolicySpec>) -> Item {
+    route_from_object(
+        &origin(Kind::RoutePolicy, policy.name),
+        &policy.spec.settings.clone().into(),
+    )
+}
+
+/// Returns the first key without a value, at any depth.
+fn find_null(fields: &serde_json::Map<String, Value>) -> Option<&str> {
+    fields.iter().find_map(|(key, value)| match value {
+        Value::Null => Some(key.as_str()),
+        _ => find_null(value.as_object()?),
+    })
+}
+
+/// Validates each setting with the reader of the configuration file.
+fn remove_invalid_settings(policies: &mut [Policy<'_>]) {
+    let mut owners = Vec::new();
+    let mut routes = Vec::new();
+    for (index, policy) in policies.iter().enumerate() {
+        for (key, setting) in &policy.settings {
+            owners.push((index, *key));
+            routes.push(dry_run_route(key, setting.clone()));
+        }
+    }
+    for ((index, key), error) in owners.into_iter().zip(dry_run::find_route_errors(&routes)) {
+        if let Some(error) = error {
+            policies[index].settings.remove(key);
+            policies[index].reject(&error);
+        }
+    }
+}
+
+/// Returns a route with only this setting. Its upstreams are Services, which are resolved separately.
+fn dry_run_route(key: &str, mut setting: Item) -> Item {
+    if setting.get("upstream").is_some() {
+        setting.set("upstream", STUB_UPSTREAM);
+    }
+    if let Some(written) = setting.get("models") {
+        let mut models = written.clone();
+        written.keys().for_each(|model| models.set(model, STUB_UPSTREAM));
+        setting.put("models", models);
+    }
+    let mut route = section_of(setting.origin(), &[("upstream", &STUB_UPSTREAM)]);
+    route.put(key, setting);
+    route
+}
