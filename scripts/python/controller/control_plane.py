@@ -80,20 +80,23 @@ class ControlPlane:
         return file
 
     def install(self) -> None:
-        component = root() / "deploy/kubernetes/components/gateway-api"
         self.api.apply(make("v1", "Namespace", None, "weir"))
         for folder in os.environ["WEIR_TEST_CRDS"].split(os.pathsep):
             self._apply("--kustomize", folder)
-        self._apply("--filename", component / "limitpolicies.yaml", "--filename", component / "access.yaml")
+        self.apply_component("limitpolicies", "routepolicies", "access")
 
         def are_established() -> bool:
             definitions = self.api.items("/apis/apiextensions.k8s.io/v1/customresourcedefinitions")
             return all(conditions(one["status"]).get("Established") == "True" for one in definitions)
 
         wait_until("the CRDs are established", are_established)
-        self._apply("--filename", component / "class.yaml")
+        self.apply_component("class")
         peers = {"clusterIP": "None", "ports": [{"port": 7946, "protocol": "UDP"}]}
         self.api.apply(make("v1", "Service", "weir", "weir-peers", spec=peers))
+
+    def apply_component(self, *names: str) -> None:
+        component = root() / "deploy/kubernetes/components/gateway-api"
+        self._apply("--force-conflicts", *(f"--filename={component}/{name}.yaml" for name in names))
 
     def _apply(self, *args: str | Path) -> None:
         options: list[str | Path] = ["--kubeconfig", self.kubeconfig("admin"), "--cache-dir", self.folder / "cache"]

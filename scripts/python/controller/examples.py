@@ -29,6 +29,8 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
 
     policies += [policy(rule | {key: value}) for key, rule in fields.items() for value in ODD_VALUES]
     policies += [policy({}), policy({"concurrent": 5, "one_of": "a"}), *odd_specs()]
+    route_settings: list[Object] = [{}, {"auth": True}, {"readBody": 1024}, {"llm": "on", "external_auth": "off"}]
+    policies += [objects.route_policy("weir", "a", **settings) for settings in route_settings]
     for number, one in enumerate(policies):
         one["metadata"] = {"namespace": "weir", "name": f"p{number}"}
     by_server = {one["metadata"]["name"] for one in policies if api_refusal(plane, one)}
@@ -39,7 +41,7 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
 
 
 def examples(plane: ControlPlane) -> tuple[list[Object], list[Object]]:
-    """The rules in the manual and its example files, and its LimitPolicies. kubectl parses the YAML."""
+    """The rules in the manual and its example files, and its policies. kubectl parses the YAML."""
     documents = []
     for number, text in enumerate(yaml_texts()):
         if "\nkind: LimitPolicy\n" in text:
@@ -62,7 +64,7 @@ def examples(plane: ControlPlane) -> tuple[list[Object], list[Object]]:
     rules = [camel_case(rule) for one in parsed for rule in one.get("rules") or []]
     # `targetRefs` takes the place of these keys.
     rules = [{key: value for key, value in rule.items() if key not in ("route", "upstream")} for rule in rules]
-    return rules, [one for one in parsed if one["kind"] == "LimitPolicy"]
+    return rules, [one for one in parsed if one["kind"] in ("LimitPolicy", "RoutePolicy")]
 
 
 def yaml_texts() -> Iterator[str]:

@@ -49,6 +49,10 @@ class _Handler(BaseHTTPRequestHandler):
         name = self.server.name.encode()
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(name), name))
 
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
+
 
 class Pod(Process):
     """A Weir process with its own loopback address, because all pods use the same ports."""
@@ -66,7 +70,7 @@ class Pod(Process):
             "kubernetes": {"enabled": True, "copy": str(self.copy)},
         }
         file = self.copy.with_suffix(".yaml")
-        file.write_text(json.dumps(config))
+        file.write_text(json.dumps(config | site.config))
         env = {"KUBECONFIG": str(site.plane.kubeconfig(user)), **(env or {})}
         super().__init__("weir", [weir_binary(), "run", "--config", file], env=env)
 
@@ -90,6 +94,8 @@ class Site(ExitStack):
     def __init__(self, plane: ControlPlane, namespace: str):
         super().__init__()
         self.plane, self.api, self.namespace = plane, plane.api, namespace
+        # Further settings for the configuration files of new pods.
+        self.config: Object = {}
         self.gateway = objects.gateway(namespace)
         self.api.apply(objects.make("v1", "Namespace", None, namespace), self.gateway)
         for version, kind in (
@@ -98,6 +104,7 @@ class Site(ExitStack):
             (f"{objects.GATEWAY_GROUP}/v1", "HTTPRoute"),
             ("networking.k8s.io/v1", "Ingress"),
             ("weir-gateway.github.io/v1alpha1", "LimitPolicy"),
+            ("weir-gateway.github.io/v1alpha1", "RoutePolicy"),
             ("configuration.konghq.com/v1", "KongConsumer"),
             ("configuration.konghq.com/v1", "KongPlugin"),
         ):
@@ -130,10 +137,14 @@ class Site(ExitStack):
 
 
 def get(address: Address, path: str, **headers: str) -> Reply:
+    return send(address, path, None, headers)
+
+
+def send(address: Address, path: str, body: str | None, headers: dict[str, str]) -> Reply:
     """The status and body of a response on a new connection; status 0 if there is none."""
     connection = http.client.HTTPConnection(*address, timeout=10)
     try:
-        connection.request("GET", path, headers=headers)
+        connection.request("GET" if body is None else "POST", path, body, headers)
         response = connection.getresponse()
         return response.status, response.read().decode()
     except (OSError, http.client.HTTPException) as error:

@@ -69,5 +69,10 @@ def limit_policy(namespace: str, route: str, **rule: Any) -> Object:
     return make("weir-gateway.github.io/v1alpha1", "LimitPolicy", namespace, route, spec=spec)
 
 
+def route_policy(namespace: str, route: str, **settings: Any) -> Object:
+    spec = {"targetRefs": [{"group": GATEWAY_GROUP, "kind": "HTTPRoute", "name": route}], **settings}
+    return make("weir-gateway.github.io/v1alpha1", "RoutePolicy", namespace, route, spec=spec)
+
+
 def kong(kind: str, namespace: str, name: str, **fields: Any) -> Object:
     return make("configuration.konghq.com/v1", kind, namespace, name, **fields)
