@@ -84,7 +84,9 @@ def decisions(report: Report, site: Site, pod: Pod) -> None:
         is_equal = by_policy == by_file and {200, 401, 429} <= set(by_file)
         report.check(f"a policy by {rule['by']} decides like the file", is_equal, f"{by_policy.count(200)} admitted")
     enforced = [{"Accepted": "True", "Enforced": "True"}] * 2
-    eventually(report, "both are enforced", lambda: [conditions(site.api.status(one)) for one in (settings, limit)], enforced)
+    eventually(
+        report, "both are enforced", lambda: [conditions(site.api.status(one)) for one in (settings, limit)], enforced
+    )
 
 
 def services(report: Report, site: Site, address: Address) -> None:

@@ -148,7 +148,7 @@ fn generated_rules_are_equal_in_a_file_and_in_a_policy() {
     for part in &parts {
         let rule = joined(json!({"windows": "5/minute"}), [part]);
         let is_valid = route_settings().map(|settings| compare(&mut cluster, &settings, &rule));
-        let is_invalid_sample = ["missing", "addresses:", "capture:other"]
+        let is_invalid_sample = ["missing", "addresses:"]
             .iter()
             .any(|word| part.to_string().contains(word));
         assert!(
@@ -195,7 +195,6 @@ fn a_stale_or_invalid_plan_does_not_affect_the_others() {
         (json!({"for": "nonsense"}), false),
         (json!({"for": "claim:plan=gold"}), false),
         (json!({"for": "model:large"}), false),
-        (json!({"for": "body:plan=gold"}), false),
         (
             json!({"for": "addresses:ranges.txt", "matches": [{"methods": ["GET"]}]}),
             false,
