@@ -60,6 +60,8 @@ pub fn run(cli: Cli) -> ExitCode {
             .map_err(Into::into),
         Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Ratelimit(args) => ratelimit::run(&args),
+        #[cfg(feature = "kubernetes")]
+        Command::HelmHook(hook) => block_on(commands::helm_hook::run(&hook)).map(|()| ExitCode::SUCCESS),
     };
     outcome.unwrap_or_else(|error| {
         log::print_fatal(&error);

@@ -10,11 +10,13 @@
 //! - `reconciler`: runs the translation whenever they change.
 //! - `leader_election`: elects the one node that writes.
 //! - `status_writer`: writes the result of the translation.
+//! - [`helm_hooks`]: one-time changes for the Helm chart.
 //! - `metrics` and `clock`: the metrics of this crate, and its clocks.
 
 mod client;
 mod clock;
 mod controller;
+pub mod helm_hooks;
 mod leader_election;
 mod metrics;
 mod options;

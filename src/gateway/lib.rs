@@ -40,6 +40,9 @@ pub use self::signals::ControlSignals;
 pub use self::standalone::{ExplicitSettings, run_ratelimit};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
+pub use weir_controller::helm_hooks;
+#[cfg(feature = "kubernetes")]
+#[doc(hidden)]
 pub use weir_kubernetes::{CheckResult, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ persistence:
 # Migration from the Deployment to a StatefulSet, for `bounded` or `persistence`. Upgrade with `true` to run both workloads, then
 # with `false` once the new pods are ready. For `bounded`, run `weir mode bounded` first, and wait until the new pods have shares.
 # If unset, an upgrade that finds a Deployment fails with these instructions. Tools that render charts without cluster access,
-# such as Argo CD, cannot perform that check.
+# such as Argo CD, cannot perform that check. To disable `persistence`, also upgrade with `true` first.
 keepDeployment: null
 
 # Listen on IPv6 as well as IPv4. Required for IPv6-only and IPv6-first pods. Does not change addresses set in `config`.
@@ -35,7 +35,6 @@ config:
     max_keys: 400000
   proxy:
     # Time for a cloud load balancer to stop sending traffic to a terminating pod.
-    # Adjust `terminationGracePeriodSeconds` when you change it.
     drain_delay: 30s
     workers: 2
   rules:
@@ -52,8 +51,8 @@ config:
 
 secret:
   # Name of an existing Secret with the keys `gossip.key`, `identity-secret`, `admin-token` and, if `ratelimit` is enabled,
-  # `ratelimit-token`. If empty, the chart generates a Secret and preserves it across upgrades. Set this with Argo CD and other
-  # tools that render charts without cluster access; otherwise every render generates new keys.
+  # `ratelimit-token`. If empty, the chart generates a Secret and preserves it across upgrades. Under `helm template` and
+  # Argo CD, a Job generates it in the cluster.
   existing: ""
 
 image:
@@ -101,6 +100,11 @@ extraPorts: []
 ratelimit:
   enabled: false
 
+# Forward auth for Traefik, Caddy, HAProxy and nginx (docs/keep-your-proxy.md), on port 8002 of a ClusterIP Service. Adds the
+# listener, unless `config.listen` has that port. Requires `config.proxy.trusted_proxies`.
+forwardAuth:
+  enabled: false
+
 # Gateway API and Ingress controller (docs/gateway-api.md). Requires the Gateway API CRDs. The Services created for Gateways use
 # the `service` values.
 gatewayApi:
@@ -138,8 +142,8 @@ serviceMonitor:
   # Labels that match your Prometheus selectors. For kube-prometheus-stack, set `release` to its Helm release name.
   labels: {}
 
-# Covers `proxy.drain_delay` (30 s), `proxy.drain_timeout` (10 s), and the final snapshot and counter handoff (9 s).
-terminationGracePeriodSeconds: 50
+# If unset or 50, `config.proxy.drain_delay` + `drain_timeout` + 10 s for the final snapshot and counter handoff, and at least 50.
+terminationGracePeriodSeconds: null
 
 podAnnotations: {}
 podLabels: {}
@@ -156,5 +160,5 @@ nameOverride: ""
 fullnameOverride: ""
 
 test:
-  # By default, `helm test` runs `weir status` in the Weir image. Set a curl image to send a client request instead.
+  # `helm test` runs `weir check` and `weir status` in the Weir image. Set a curl image to replace the latter with a client request.
   image: ""

@@ -6,12 +6,10 @@ from typing import Any
 
 import yaml
 
-from .objects import WORKLOADS, Objects, data, gateways
+from .objects import WORKLOADS, Objects, data, gateways, is_hook
 
 # What tells one release of a chart from another, which kustomize does not know.
 HELMS = {"app.kubernetes.io/instance", "app.kubernetes.io/version", "app.kubernetes.io/managed-by", "helm.sh/chart"}
-# Kustomize has no uninstall step that spares the volumes.
-HELMS |= {"helm.sh/resource-policy"}
 GROUPS = {"app.kubernetes.io/part-of"}
 # A chart can work out more: which settings take new pods, and what cluster they are, which kustomize leaves to the pod.
 WORKED_OUT = {"checksum/fixed"}
@@ -22,14 +20,14 @@ def essence(objects: Objects) -> dict[str, Any]:
     """What matters of the objects, by kind and name."""
     found = {}
     for thing in objects:
-        # The namespace is the release's, and `helm test` has no counterpart.
-        if thing["kind"] == "Namespace" or "helm.sh/hook" in str(thing["metadata"].get("annotations")):
+        # The namespace is the release's.
+        if thing["kind"] == "Namespace":
+            continue
+        # Without cluster access, the chart creates its Secret with a Job. `releases` checks the keys.
+        if thing["kind"] == "Secret" or is_hook(thing):
             continue
         plain = _plain(thing)
         plain["metadata"].pop("namespace", None)
-        if thing["kind"] == "Secret":
-            plain["data"] = sorted(thing["data"])
-            plain.setdefault("type", "Opaque")
         if thing["kind"] == "ConfigMap":
             plain["data"] = {name: yaml.safe_load(text) for name, text in data(thing).items()}
             plain["data"]["weir.yaml"]["cluster"].pop("id", None)

@@ -12,7 +12,7 @@ import helm_python
 
 from processes import LOOPBACK
 
-from .objects import NAMESPACE, Objects, parse
+from .objects import NAMESPACE, Objects, of_kind, parse
 
 # What the chart makes unless told otherwise, and what that is called in paths.
 RESOURCES = {
@@ -33,6 +33,8 @@ class Cluster:
 
     def __init__(self, objects: Objects):
         self._answers = _discovery()
+        secrets = {"apiVersion": "v1", "kind": "SecretList", "items": of_kind(objects, "Secret")}
+        self._answers[f"/api/v1/namespaces/{NAMESPACE}/secrets"] = secrets
         for found in objects:
             group, metadata = found["apiVersion"], found["metadata"]
             path = f"{_root(group)}/namespaces/{NAMESPACE}/{RESOURCES[group][found['kind']]}/{metadata['name']}"

@@ -75,7 +75,7 @@ def _lay_files(objects: Objects, workload: Object, top: Path) -> bool:
             source = named(objects, "Secret", volume["secret"]["secretName"])
         else:
             continue
-        complete = complete and source is not None
+        complete = complete and (source is not None or volume["name"] == "secret")
         for key, text in (data(source) if source else {"gossip.key": SOME_KEY}).items():
             (folder / key).write_text(_relocated(text, workload, top))
     return complete

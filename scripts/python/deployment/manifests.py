@@ -34,6 +34,7 @@ REFUSED: dict[str, dict[str, Any]] = {
     "an unknown mode": {"syncMode": "redis"},
     "a misspelt key": {"replicaCount": 3},
     "a digest that is none": {"image": {"digest": "latest"}},
+    "forward auth without trusted proxies": {"forwardAuth": {"enabled": True}},
     "a route to nowhere": {"httpRoute": {"enabled": True}},
 }
 # Configurations with words that Helm, whose YAML is of version 1.1, takes for booleans.
@@ -175,12 +176,17 @@ def _check_chart(report: Report) -> None:
         else:
             report.check(f"{words} can be written in values as anywhere", True)
     _check_test(report, chart(CHART, {}))
+    _check_test(report, chart(CHART, persistence.ENABLED))
+    _check_forward_auth(report)
     _check_test_by_curl(report, chart(CHART, {"test": {"image": "curlimages/curl:8.16.0"}}))
 
 
 def _check_test(report: Report, objects: Objects) -> None:
     """`helm test` needs no other image than the gateways', and is let in."""
-    (pod,), (deployment,) = of_kind(objects, "Pod"), of_kind(objects, "Deployment")
+    check, pod = sorted(of_kind(objects, "Pod"), key=lambda found: found["metadata"]["name"])
+    deployment = gateways(objects)
+    checked = gateway.configuration(objects, {"metadata": {}, "spec": {"template": check}})
+    report.equal("helm test checks the gateways' configuration", checked, gateway.configuration(objects, deployment))
     asking, asked = pod["spec"]["containers"][0], deployment["spec"]["template"]["spec"]["containers"][0]
     report.equal("helm test runs the image of the gateways", asking["image"], asked["image"])
     rules = [rule for policy in of_kind(objects, "NetworkPolicy") for rule in policy["spec"]["ingress"]]
@@ -199,6 +205,16 @@ def _check_test_by_curl(report: Report, objects: Objects) -> None:
     names = [(found["metadata"]["name"], port["port"]) for found in services for port in found["spec"]["ports"]]
     known = [url for url in asked if url in [f"http://{name}:{port}/" for name, port in names]]
     report.check("helm test asks one Service of the chart", len(asked) == 1 and known == asked, str(asked))
+
+
+def _check_forward_auth(report: Report) -> None:
+    for listen in ("0.0.0.0:8000", ["0.0.0.0:8000", {"address": "0.0.0.0:8002", "forward_auth": True}]):
+        config = {"listen": listen, "proxy": {"trusted_proxies": ["10.0.0.0/8"]}}
+        objects = chart(CHART, {"forwardAuth": {"enabled": True}, "config": config})
+        _, listener = gateway.configuration(objects, gateways(objects))["listen"]
+        types = [one["spec"]["type"] for one in of_kind(objects, "Service") if "forward-auth" in str(one["spec"])]
+        found = listener["address"], listener["forward_auth"], types
+        report.equal(f"forward auth is internal, with {listen}", found, ("0.0.0.0:8002", True, ["ClusterIP"]))
 
 
 def _check_ipv6(report: Report, component: Objects) -> None:

@@ -37,7 +37,7 @@ def kustomize(directory: Path) -> Objects:
 
 
 def chart(directory: Path, values: dict[str, Any], name: str = "weir", namespace: str = NAMESPACE) -> Objects:
-    """The objects that `helm install NAME` would send, those of `helm test` too."""
+    """The objects that `helm template NAME` prints, those of `helm test` too."""
     with helm_python.Chart.load(directory) as loaded:
         loaded.validate_schema(values)
         files = loaded.render(values, name=name, namespace=namespace)
@@ -46,6 +46,11 @@ def chart(directory: Path, values: dict[str, Any], name: str = "weir", namespace
 
 def of_kind(objects: Objects, *kinds: str) -> Objects:
     return [found for found in objects if found["kind"] in kinds]
+
+
+def is_hook(found: Object) -> bool:
+    """Whether the object is a hook of Helm or Argo CD."""
+    return any(key.endswith("/hook") for key in found["metadata"].get("annotations", {}))
 
 
 def named(objects: Objects, kind: str, name: str) -> Object | None:

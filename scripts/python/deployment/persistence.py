@@ -16,7 +16,7 @@ from conformance.report import Report
 
 from . import agreement, gateway
 from .cluster import Cluster
-from .objects import CHART, Object, Objects, chart, container, gateways, named, of_kind, pod
+from .objects import CHART, Object, Objects, chart, container, gateways, is_hook, named, of_kind, pod
 
 Values = dict[str, Any]
 
@@ -72,7 +72,8 @@ def check(report: Report) -> None:
     for name, (values, remedy) in REFUSED.items():
         error = _error(partial(chart, CHART, values))
         report.check(f"the chart rejects {name}, with a remedy", remedy in error, error)
-    [secret] = of_kind(chart(CHART, ENABLED), "Secret")
+    with Cluster([]) as cluster:
+        [secret] = of_kind(cluster.upgrade(CHART, ENABLED), "Secret")
     report.equal(
         "the Secret outlives the release", secret["metadata"]["annotations"]["helm.sh/resource-policy"], "keep"
     )
@@ -97,7 +98,7 @@ def _error(render: Callable[[], Objects]) -> str:
 
 
 def _installed(values: Values) -> Objects:
-    return [found for found in chart(CHART, values) if "helm.sh/hook" not in found["metadata"].get("annotations", {})]
+    return [found for found in chart(CHART, values) if not is_hook(found)]
 
 
 def _check_reused_values(report: Report) -> None:
@@ -105,7 +106,7 @@ def _check_reused_values(report: Report) -> None:
     with tempfile.TemporaryDirectory() as directory:
         old = Path(shutil.copytree(CHART, directory, dirs_exist_ok=True))
         defaults = yaml.safe_load((old / "values.yaml").read_text())
-        del defaults["persistence"], defaults["autoscaling"]["behavior"]
+        del defaults["persistence"], defaults["forwardAuth"], defaults["autoscaling"]["behavior"]
         (old / "values.yaml").write_text(yaml.safe_dump(defaults))
         for values in ({"autoscaling": {"enabled": True}}, ENABLED):
             found = agreement.differences(
@@ -131,6 +132,11 @@ def _check_migration(report: Report) -> None:
         last = gateways(cluster.upgrade(CHART, ENABLED | {"keepDeployment": False}))
         volumes = [volume["name"] for volume in pod(last)["volumes"]]
         report.equal("only pods with claims remain", (last["kind"], volumes), ("StatefulSet", ["config", "secret"]))
+    for installed, is_refused in ((ENABLED, True), (ENABLED | {"keepDeployment": True}, False)):
+        with Cluster(_installed(installed)) as cluster:
+            error = _error(partial(cluster.upgrade, CHART, {"keepDeployment": False}))
+            is_right = "keepDeployment=true" in error if is_refused else not error
+            report.check(f"disabling persistence after {installed}", is_right, error)
 
 
 def _check_statefulset(report: Report) -> None:

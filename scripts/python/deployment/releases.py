@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 import helm_python
 
 from conformance.report import Report
 
-from . import agreement, gateway
+from . import agreement, gateway, instructions
 from .cluster import Cluster
-from .objects import CHART, Object, Objects, chart, container, gateways, named
+from .objects import CHART, Object, Objects, chart, container, data, gateways, is_hook, named, of_kind, pod
 
 # Values that running pods take up, and those that need new ones: docs/operations.md, Reload.
 TAKEN_UP: tuple[dict[str, Any], ...] = (
@@ -52,7 +53,9 @@ LONG, LONG_NAMESPACE = "n" * 53, "n" * 63
 def check(report: Report) -> None:
     _check_identity(report)
     _check_changes(report)
-    running = [found for found in chart(CHART, {"syncMode": "local"}) if found["kind"] != "Pod"]
+    _check_secret(report)
+    _check_grace_period(report)
+    running = [found for found in chart(CHART, {"syncMode": "local"}) if not is_hook(found)]
     _workload(running, "Deployment")["spec"]["replicas"] = SCALED
     with Cluster(running) as cluster:
         _check_autoscaling(report, cluster)
@@ -80,6 +83,32 @@ def _check_changes(report: Report) -> None:
     report.equal("new pods come for what needs a restart", [of for of in FIXED if pods(of) == former], [])
     static = {"reload": {"interval": "never"}}
     report.check("pods that do not poll the file restart for any change", pods(static) != pods(static | TAKEN_UP[0]))
+
+
+def _check_secret(report: Report) -> None:
+    report.check("two renders without cluster access are equal", chart(CHART, {}) == chart(CHART, {}))
+    old_image = of_kind(chart(CHART, {"image": {"tag": "0.4.0"}}), "Secret", "Job")
+    report.equal("an image without the Job's command gets keys", [one["kind"] for one in old_image], ["Secret"])
+    with Cluster([]) as cluster:
+        [secret] = of_kind(cluster.upgrade(CHART, {}), "Secret", "Job")
+    report.equal("Helm generates the same keys as Kustomize", set(data(secret)), set(instructions.SECRETS))
+    with Cluster([secret]) as cluster:
+        report.check("an upgrade keeps them", of_kind(cluster.upgrade(CHART, {}), "Secret", "Job") == [secret])
+
+
+def _check_grace_period(report: Report) -> None:
+    """The chart must read durations as Weir does."""
+    texts = ("10m", "1h", "2m30s", "1min 5 sec", "90000ms", "1.5m", "3 minutes", "45s 500ms")
+    cases: list[dict[str, Any]] = [{"config": {"proxy": {"drain_timeout": text}}} for text in texts]
+    cases.append({"extraEnv": [{"name": "WEIR_DRAIN_DELAY", "value": "2m"}]})
+    cases.append(cases[0] | {"terminationGracePeriodSeconds": 50})
+    for values in cases:
+        objects = chart(CHART, values)
+        proxy = gateway.configuration(objects, gateways(objects))["proxy"]
+        needed = math.ceil(gateway.seconds(proxy["drain_delay"]) + gateway.seconds(proxy["drain_timeout"])) + 10
+        report.equal(f"grace period with {values}", pod(gateways(objects))["terminationGracePeriodSeconds"], needed)
+    explicit = gateways(chart(CHART, cases[0] | {"terminationGracePeriodSeconds": 25}))
+    report.equal("an explicit grace period is kept", pod(explicit)["terminationGracePeriodSeconds"], 25)
 
 
 def _check_autoscaling(report: Report, cluster: Cluster) -> None:

@@ -78,6 +78,28 @@ pub enum Command {
     /// ports. The flags below are optional. This command also runs when the program is named `ratelimit`, and then ignores all
     /// arguments. So does `weir run` without flags, if the environment configures only envoyproxy/ratelimit.
     Ratelimit(Box<RatelimitArgs>),
+    /// Run a Job of the Helm chart.
+    #[command(hide = true, subcommand)]
+    #[cfg(feature = "kubernetes")]
+    HelmHook(HelmHook),
+}
+
+/// The Jobs of the Helm chart.
+#[derive(Clone, Debug, Subcommand)]
+pub enum HelmHook {
+    /// Create the Secret of a release, or add the keys that it lacks.
+    Secret {
+        /// Name of the Secret.
+        name: String,
+    },
+    /// Keep the replica count of a workload when Helm stops setting it.
+    Replicas {
+        /// Resource type of the workload.
+        #[arg(value_parser = ["deployments", "statefulsets"])]
+        resource: String,
+        /// Name of the workload.
+        name: String,
+    },
 }
 
 /// Flags of `weir check`.

@@ -20,7 +20,7 @@ mod suggestions;
 
 pub use self::admin_node::AdminNode;
 pub use self::commands::{
-    ApiKeyArgs, CheckArgs, Cli, Command, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs,
+    ApiKeyArgs, CheckArgs, Cli, Command, CompletionsArgs, ConvertArgs, ConvertCommand, HelmHook, KeygenArgs,
     KeygenCommand, KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs,
 };
 pub(crate) use self::help::command_with_help;

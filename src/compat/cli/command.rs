@@ -101,6 +101,8 @@ macro_rules! convert_commands {
                     $($(#[$condition])? current::Command::$variant(args) => Self::$variant(args),)*
                     current::Command::Usage(_) => return Err(unsupported_error("weir usage")),
                     current::Command::Ratelimit(_) => return Err(unsupported_error("weir ratelimit")),
+                    #[cfg(feature = "kubernetes")]
+                    current::Command::HelmHook(_) => return Err(unsupported_error("weir helm-hook")),
                 })
             }
         }

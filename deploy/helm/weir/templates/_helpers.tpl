@@ -56,6 +56,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
         "key_file" "/etc/weir/secret/gossip.key") -}}
 {{- if .Values.gatewayApi.enabled }}{{ $_ := set $pod "kubernetes" (include "weir.kubernetes" . | fromYaml) }}{{ end -}}
 {{- $config := mergeOverwrite $pod (deepCopy .Values.config) -}}
+{{- if (.Values.forwardAuth).enabled -}}
+{{- if not (or ($config.proxy).trusted_proxies (contains "WEIR_TRUSTED_PROXY" (toJson .Values.extraEnv))) -}}
+{{- fail "forwardAuth.enabled requires config.proxy.trusted_proxies. Set it to the addresses of your proxy's pods." -}}
+{{- end -}}
+{{- $listeners := ternary $config.listen (list $config.listen) (kindIs "slice" $config.listen) -}}
+{{- $listener := dict "name" "forward-auth" "address" (printf "%s:8002" $any) "forward_auth" true -}}
+{{- if not (contains `:8002"` (toJson $listeners)) }}{{ $_ := set $config "listen" (append $listeners $listener) }}{{ end -}}
+{{- end -}}
 {{- /* Helm reads YAML 1.1, in which the key `on` is `true`. */ -}}
 {{- range $config.upstreams -}}
 {{- if hasKey (.retries | default dict) "true" -}}
@@ -141,3 +149,21 @@ bounded mode replaces the Deployment with a StatefulSet. Doing this in one step 
 {{- define "weir.image" -}}
 {{- with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}{{ end }}
 {{- end }}
+
+{{/* Environment variables of the gateway pods and of the configuration test. */}}
+{{- define "weir.env" -}}
+- name: POD_NAME
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: POD_IP
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
+- name: WEIR_IDENTITY_SECRET
+  valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: identity-secret}}
+- name: WEIR_ADMIN_TOKEN
+  valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
+{{- if .Values.ratelimit.enabled }}
+- name: WEIR_RATELIMIT_LISTEN
+  value: "{{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:8081"
+- name: WEIR_RATELIMIT_TOKEN
+  valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: ratelimit-token}}
+{{- end }}
+{{- end -}}

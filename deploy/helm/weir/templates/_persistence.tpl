@@ -60,6 +60,14 @@ persistence replaces the Deployment with a StatefulSet. Doing this in one step w
   3. repeat it with --set keepDeployment=false
 {{- end -}}
 
+{{/* Error message for a one-step migration from persistence to a Deployment. */}}
+{{- define "weir.fromPersistent" -}}
+disabling persistence replaces the StatefulSet with a Deployment. Doing this in one step would lose all counts if the new pods take long to start. Instead:
+  1. upgrade with --set persistence.enabled=true --set keepDeployment=true to start the new pods alongside the old ones
+  2. wait for them: kubectl -n {{ .Release.Namespace }} rollout status deployment/{{ include "weir.fullname" . }}
+  3. upgrade with --set persistence.enabled=false --set keepDeployment=null
+{{- end -}}
+
 {{/* Error message for adding volumes to a running StatefulSet, or removing them. */}}
 {{- define "weir.replaceStatefulSet" -}}
 {{- $name := include "weir.fullname" . -}}

@@ -26,6 +26,9 @@ spec:
       from:
         - namespaceSelector:
             matchLabels: {{- toYaml .Values.networkPolicy.adminNamespaceLabels | nindent 14 }}
+    {{- if (.Values.forwardAuth).enabled }}
+    - ports: [{port: forward-auth, protocol: TCP}]
+    {{- end }}
     {{- if .Values.ratelimit.enabled }}
     - ports: [{port: ratelimit, protocol: TCP}]
     {{- end }}

@@ -1,5 +1,6 @@
 {{- $deployment := include "weir.deployment" . | fromYaml }}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weir.fullname" .) }}
+{{- $hasClaims := and $statefulSet (has "snapshots" (include "weir.claims" $statefulSet | splitList " ")) }}
 {{- $bounded := eq .Values.syncMode "bounded" }}
 {{- $persistent := not (empty (include "weir.persistent" .)) }}
 {{- $snapshot := include "weir.snapshot" . | fromYaml }}
@@ -8,15 +9,26 @@
 {{- if and $deployment (kindIs "invalid" .Values.keepDeployment) }}
 {{- include (ternary "weir.toBounded" "weir.toPersistent" $bounded) . | fail }}
 {{- end }}
-{{- if and $statefulSet (ne $persistent (has "snapshots" (include "weir.claims" $statefulSet | splitList " "))) }}
+{{- if and $statefulSet (ne $persistent $hasClaims) }}
 {{- include "weir.replaceStatefulSet" . | fail }}
 {{- end }}
+{{- else if and $hasClaims (not $deployment) }}
+{{- include "weir.fromPersistent" . | fail }}
 {{- end }}
 {{- range $kind := include "weir.kinds" . | splitList " " }}
 {{- $stateful := eq $kind "StatefulSet" }}
 {{- /* A retained Deployment stays unchanged, unless the shared configuration makes it write snapshots. */}}
 {{- $mounted := and $persistent (or $stateful $snapshot.configured) }}
 {{- with $ }}
+{{- $replicas := include "weir.replicasMethod" (ternary $statefulSet $deployment $stateful) }}
+{{- if and .Values.autoscaling.enabled (eq $replicas "job") (include "weir.hasHooks" .) (eq $kind (include "weir.kind" .)) }}
+{{- $resource := printf "%ss" (lower $kind) }}
+{{- $name := include "weir.fullname" . }}
+{{- $rule := dict "apiGroups" (list "apps") "resources" (list (print $resource "/scale")) "resourceNames" (list $name) "verbs" (list "get" "patch") }}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- include "weir.job" (dict "root" . "args" (list "replicas" $resource $name) "rule" $rule "annotations" $hook) }}
+{{- $replicas = "omit" }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: {{ $kind }}
@@ -26,7 +38,7 @@ metadata:
 spec:
   {{- if not .Values.autoscaling.enabled }}
   replicas: {{ .Values.replicas }}
-  {{- else }}
+  {{- else if ne $replicas "omit" }}
   {{- /* Keep the current replica count. Removing the field would reset it to 1. */}}
   {{- with ternary ($statefulSet | default $deployment) ($deployment | default $statefulSet) $stateful }}
   replicas: {{ .spec.replicas }}
@@ -82,20 +94,7 @@ spec:
             - --sync-mode={{ if or $stateful (not $bounded) }}{{ .Values.syncMode }}{{ else }}{{ include "weir.keptMode" . }}{{ end }}
             - --config=/etc/weir/config/weir.yaml
           env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - name: WEIR_IDENTITY_SECRET
-              valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: identity-secret}}
-            - name: WEIR_ADMIN_TOKEN
-              valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
-            {{- if .Values.ratelimit.enabled }}
-            - name: WEIR_RATELIMIT_LISTEN
-              value: "{{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:8081"
-            - name: WEIR_RATELIMIT_TOKEN
-              valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: ratelimit-token}}
-            {{- end }}
+            {{- include "weir.env" . | nindent 12 }}
             {{- if and $mounted (not $snapshot.path) (not $snapshot.indirect) }}
             - name: WEIR_SNAPSHOT
               value: {{ include "weir.volumePath" . }}/counts
@@ -109,6 +108,9 @@ spec:
             - {name: gossip, containerPort: 7946, protocol: UDP}
             {{- if .Values.ratelimit.enabled }}
             - {name: ratelimit, containerPort: 8081}
+            {{- end }}
+            {{- if (.Values.forwardAuth).enabled }}
+            - {name: forward-auth, containerPort: 8002}
             {{- end }}
             {{- range .Values.extraPorts }}
             - {name: {{ .name }}, containerPort: {{ .containerPort }}}
@@ -160,7 +162,7 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ include "weir.gracePeriod" . }}
       topologySpreadConstraints:
         {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - maxSkew: 1

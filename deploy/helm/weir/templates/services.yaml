@@ -56,3 +56,17 @@ spec:
   ports:
     - {name: ratelimit, port: 8081, targetPort: ratelimit}
 {{- end }}
+{{- if (.Values.forwardAuth).enabled }}
+---
+# Separate from the public Service, because a forward auth request names its own client address.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "weir.fullname" . }}-forward-auth
+  labels: {{- include "weir.labels" . | nindent 4 }}
+spec:
+  type: ClusterIP
+  selector: {{- include "weir.selector" . | nindent 4 }}
+  ports:
+    - {name: forward-auth, port: 8002, targetPort: forward-auth}
+{{- end }}
