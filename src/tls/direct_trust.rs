@@ -10,6 +10,7 @@ use rustls::{CertificateError, Error};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode as _, Encode as _};
 
+use crate::alt_names::verify_alt_names;
 use crate::constraints::check_chain;
 use crate::errors::certificate_error;
 use crate::provider;
@@ -51,11 +52,12 @@ pub(crate) fn verify_after_webpki_rejection(
     }
     match role {
         PeerRole::Client => Ok(()),
+        PeerRole::ServerWithAltName(names) if has_names => verify_alt_names(der, names),
         PeerRole::Server(name) if has_names => verify_server_name(&ParsedCertificate::try_from(der)?, name),
         // Match the server name against the common name only for a pinned certificate, because a CA may sign a client
         // certificate with any common name.
         PeerRole::Server(name) if is_pinned => check_common_name(&parsed, name),
-        PeerRole::Server(_) => Err(missing_san_error()),
+        PeerRole::Server(_) | PeerRole::ServerWithAltName(_) => Err(missing_san_error()),
     }
 }
 

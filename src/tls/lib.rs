@@ -8,6 +8,7 @@
 //! - `verifier`: the certificate verifiers for rustls.
 //! - `trust_anchors`: finds a path to a trusted certificate.
 //! - `direct_trust`: verifies version 1 and CA certificates as leaves, which rustls rejects.
+//! - `alt_names`: matches configured subject alternative names.
 //! - `constraints`: OpenSSL's rules for the certificates of a path.
 //! - `x509_fields`: reads the fields that those rules need.
 //! - `public_key`: public keys and signatures.
@@ -15,6 +16,7 @@
 //! - `errors`: messages for handshake failures.
 //! - `client_hello`: reads the server name (SNI) from a ClientHello.
 
+mod alt_names;
 mod ca_warnings;
 mod certified_key;
 mod client_hello;

@@ -11,6 +11,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
+use crate::alt_names::verify_alt_names;
 use crate::constraints::{Purpose, check_chain};
 use crate::errors::{certificate_error, from_webpki};
 use crate::x509_fields::CertFields;
@@ -20,6 +21,8 @@ use crate::{direct_trust, provider};
 #[derive(Clone, Copy)]
 pub(crate) enum PeerRole<'n> {
     Server(&'n ServerName<'n>),
+    /// A server with one of these subject alternative names.
+    ServerWithAltName(&'n [String]),
     Client,
 }
 
@@ -50,7 +53,7 @@ pub(crate) struct Anchor {
 impl PeerRole<'_> {
     pub(crate) fn purpose(self) -> Purpose {
         match self {
-            Self::Server(_) => Purpose::Server,
+            Self::Server(_) | Self::ServerWithAltName(_) => Purpose::Server,
             Self::Client => Purpose::Client,
         }
     }
@@ -99,6 +102,7 @@ impl Anchors {
         let path = self.find_path(leaf, chain, role.purpose(), now);
         let verified = path.and_then(|()| match role {
             PeerRole::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
+            PeerRole::ServerWithAltName(names) => verify_alt_names(leaf, names),
             PeerRole::Client => Ok(()),
         });
         match verified {

@@ -12,7 +12,10 @@ use crate::trust_anchors::{AnchorSource, Anchors, PeerRole};
 
 /// Verifies servers.
 #[derive(Debug)]
-pub struct ServerVerifier(Option<Anchors>);
+pub struct ServerVerifier {
+    anchors: Option<Anchors>,
+    alt_names: Vec<String>,
+}
 
 /// Verifies clients.
 #[derive(Debug)]
@@ -28,7 +31,7 @@ impl ServerVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn from_ca_file(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Ok(Self(Some(Anchors::new(certificates, AnchorSource::CaFile)?)))
+        Ok(Self::new(Some(Anchors::new(certificates, AnchorSource::CaFile)?)))
     }
 
     /// Trusts the system's CAs, for certificates of the web PKI only.
@@ -36,13 +39,27 @@ impl ServerVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn from_system_cas(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Ok(Self(Some(Anchors::new(certificates, AnchorSource::System)?)))
+        Ok(Self::new(Some(Anchors::new(certificates, AnchorSource::System)?)))
     }
 
     /// Creates a verifier that accepts any certificate. The server must still prove that it has the certificate's private key.
     #[must_use]
     pub fn insecure() -> Self {
-        Self(None)
+        Self::new(None)
+    }
+
+    /// Requires one of the subject alternative `names`, if there are any, instead of the server name.
+    #[must_use]
+    pub fn with_alt_names(mut self, names: &[String]) -> Self {
+        self.alt_names = names.to_vec();
+        self
+    }
+
+    fn new(anchors: Option<Anchors>) -> Self {
+        Self {
+            anchors,
+            alt_names: Vec::new(),
+        }
     }
 }
 
@@ -118,8 +135,12 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some(anchors) = &self.0 {
-            anchors.verify(leaf, chain, PeerRole::Server(name), now)?;
+        if let Some(anchors) = &self.anchors {
+            let role = match &self.alt_names[..] {
+                [] => PeerRole::Server(name),
+                names => PeerRole::ServerWithAltName(names),
+            };
+            anchors.verify(leaf, chain, role, now)?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -1,12 +1,13 @@
 //! Newer settings of routes and consumers. Adding them to the public `RouteConfig` and `Consumer` structs would break the API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weir_auth::KeyExpiries;
 
 use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
+use super::upstreams::upstream::{ExtraUpstreamSettings, UpstreamConfig};
 
 /// Newer settings of routes and consumers. Adding them to the public `RouteConfig` and `Consumer` structs would break the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +16,11 @@ pub struct ExtraRouteAndConsumerSettings {
     pub key_expiries: KeyExpiries,
     /// `routing.tolerant_upstreams`: whether upstreams may ignore letter case and a trailing slash, and treat HEAD as GET.
     pub has_tolerant_upstreams: bool,
+    /// The hostnames of the Gateway listeners that share an HTTPS port, by the name of that port's listener. `*` matches any
+    /// host. A configuration file has none.
+    pub listener_hostnames: BTreeMap<String, BTreeSet<String>>,
+    /// The newer settings of upstreams, by name, unless they are the defaults.
+    pub(crate) upstreams: BTreeMap<String, ExtraUpstreamSettings>,
     /// The access controls in `all_routes`, if the node also has routes from Kubernetes, to which they do not apply.
     pub default_access_keys: Vec<&'static str>,
     /// The routes that have any such setting, by name.
@@ -32,6 +38,12 @@ pub(crate) struct ExtraRouteSettings {
 }
 
 impl ExtraRouteAndConsumerSettings {
+    /// Returns the newer settings of `upstream`.
+    #[must_use]
+    pub fn upstream(&self, upstream: &UpstreamConfig) -> ExtraUpstreamSettings {
+        self.upstreams.get(&upstream.name).cloned().unwrap_or_default()
+    }
+
     /// Returns whether `route` responds with the caller's quota.
     #[must_use]
     pub fn is_quota_route(&self, route: &RouteConfig) -> bool {
@@ -59,6 +71,8 @@ impl ExtraRouteAndConsumerSettings {
     }
 
     pub(crate) fn extend(&mut self, others: Self) {
+        self.listener_hostnames.extend(others.listener_hostnames);
+        self.upstreams.extend(others.upstreams);
         self.routes.extend(others.routes);
     }
 }

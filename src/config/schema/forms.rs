@@ -346,6 +346,10 @@ pub(crate) static HOST_NAME: TextFormat = format("hostname", r"^[A-Za-z0-9._-]+$
     .examples(&["app.example.com"])
     .invalid_examples(&["http://example.com", "*.example.com"]);
 
+pub(crate) static SUBJECT_ALT_NAME: TextFormat = format("hostname or URI", r"^[!-~]+$")
+    .examples(&["app.example.com", "spiffe://example.com/app"])
+    .invalid_examples(&["app example"]);
+
 pub(crate) static HOST_AND_PORT: TextFormat = format(
     "`HOST[:PORT]`",
     r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$",

@@ -23,7 +23,6 @@ use super::server::node_id::NODE_ID;
 use super::server::proxy::PROXY;
 use super::server::reload::RELOAD;
 use super::upstreams::settings::UPSTREAM;
-use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::forms::{CONSUMER_NAME, FILE_PATH};
 use crate::schema::setting::{Settings, key, section};
 use crate::schema::values::ValueType::{List, Object, ObjectList, Text};
@@ -67,7 +66,12 @@ pub(crate) static ROOT: Settings = section(
             .doc("Upstream services (backends).")
             .flag("--upstream", "URL")
             .help("Upstream server, as `http://HOST[:PORT][/PATH]`; repeat for round-robin load balancing")
-            .to_json(|config| config.upstreams.iter().map(UpstreamConfig::to_json).collect()),
+            .to_json(|config| {
+                let upstreams = config.upstreams.iter();
+                upstreams
+                    .map(|upstream| upstream.to_json(&config.extensions.upstream(upstream)))
+                    .collect()
+            }),
         key("routing", Object(&ROUTING))
             .doc("Path handling for route matching.")
             .to_json(|config| config.routing.to_json(&config.extensions)),

@@ -24,7 +24,7 @@ use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, Routi
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::server::DnsConfig;
 use crate::model::surroundings::HostInfo;
-use crate::model::upstreams::upstream::UpstreamConfig;
+use crate::model::upstreams::upstream::{ExtraUpstreamSettings, UpstreamConfig};
 use crate::schema::section_reader::{Section, Spanned};
 
 /// The configuration sections that determine how requests are authenticated, limited and routed.
@@ -141,7 +141,12 @@ pub(super) fn read_upstream(
     let timeouts = UpstreamTimeouts::read(&mut section);
     let named_timeouts = name.clone().map(|name| (name, timeouts));
     names.upstream_timeouts.extend(named_timeouts);
-    super::upstreams::upstream::read_upstream(section, name, timeouts, surroundings, report)
+    let (upstream, extra) =
+        super::upstreams::upstream::read_upstream(section, name, timeouts, surroundings, report)?;
+    if extra != ExtraUpstreamSettings::default() {
+        names.extensions.upstreams.insert(upstream.name.clone(), extra);
+    }
+    Some(upstream)
 }
 
 pub(super) fn read_route(

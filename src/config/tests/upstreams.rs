@@ -134,8 +134,8 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
         ),
         (
             "retries: {on: connect}",
-            "w.yaml:2:58: upstreams[0].retries.on: invalid retry condition `connect`; use `reset`, 429, \
-             or a status from 500 to 599",
+            "w.yaml:2:58: upstreams[0].retries.on: invalid retry condition `connect`; use `reset`, `timeout`, \
+             or a status from 400 to 599",
         ),
         (
             "retries: {tries: 11}",

@@ -131,12 +131,17 @@ fn check_upstream(upstream: &UpstreamConfig, prefix: &str, warnings: &mut Warnin
     let disabled: [IneffectiveSettings<'_>; _] = [
         (
             upstream.tls.insecure_accept_any_certificate,
-            &["tls.ca_file"],
+            &["tls.ca_file", "tls.subject_alt_names"],
             "`insecure_accept_any_certificate` disables verification",
         ),
         (
             upstream.retries.tries == 1,
-            &["retries.on", "retries.budget", "retries.budget_min"],
+            &[
+                "retries.on",
+                "retries.backoff",
+                "retries.budget",
+                "retries.budget_min",
+            ],
             "`tries` is 1",
         ),
         (

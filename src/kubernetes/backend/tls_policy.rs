@@ -5,14 +5,19 @@ use std::collections::BTreeMap;
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
-use crate::resources::{Certificate, CertificateLoader, Hostname, Kind, Name, ParsedObject, Problem};
+use crate::document::put_unless_empty;
+use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget, SubjectAltName};
+use crate::resources::{
+    Certificate, CertificateLoader, Hostname, Kind, Lenient, Name, ParsedObject, Problem,
+};
 
 /// The TLS settings for connections to a backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BackendTls {
     /// The name that the pods' certificates must be valid for.
     pub(crate) server_name: String,
+    /// If not empty, the certificates must have one of these names instead.
+    pub(crate) subject_alt_names: Vec<String>,
     /// The trusted CA certificates, as PEM; `None` uses the system's.
     pub(crate) ca_bundle: Option<String>,
     /// Whether any server certificate is accepted without verification.
@@ -34,6 +39,7 @@ impl BackendTls {
     pub(crate) fn verified(server_name: String, ca_bundle: Option<String>) -> Self {
         Self {
             server_name,
+            subject_alt_names: Vec::new(),
             ca_bundle,
             is_insecure: false,
             client_cert: None,
@@ -48,6 +54,8 @@ impl BackendTls {
     pub(crate) fn to_item(&self, origin: &Origin) -> Item {
         let mut item = Item::section(origin);
         item.set("server_name", &self.server_name);
+        let names = Item::texts(origin, &self.subject_alt_names);
+        put_unless_empty(&mut item, "subject_alt_names", names);
         if let Some(ca_bundle) = &self.ca_bundle {
             item.set("ca_file", ca_bundle);
         }
@@ -146,13 +154,17 @@ fn backend_tls(
     let Some(Hostname::Exact(server_name)) = Hostname::parse(&validation.hostname) else {
         return invalid(format!("invalid hostname `{}`", validation.hostname));
     };
-    if !validation.subject_alt_names.is_empty() {
-        let message = "`subjectAltNames` is not supported; certificates are verified against `hostname`";
+    let Some(subject_alt_names) = validation.subject_alt_names.iter().map(alt_name).collect() else {
+        let message = "each of `subjectAltNames` must be a valid Hostname or an absolute URI";
         return invalid(message.to_owned());
-    }
+    };
+    let tls = BackendTls {
+        subject_alt_names,
+        ..BackendTls::verified(server_name, None)
+    };
     match validation.well_known.as_deref() {
         Some("System") if validation.ca_certificate_refs.is_empty() => {
-            return Ok(BackendTls::verified(server_name, None));
+            return Ok(tls);
         }
         Some(other) if !matches!(other, "" | "System") => {
             let message = format!("`wellKnownCACertificates: {other}` is not supported; use System");
@@ -166,5 +178,14 @@ fn backend_tls(
         let message = "`caCertificateRefs` references no valid CA certificate";
         return Err(Problem::new("NoValidCACertificate", message));
     }
-    Ok(BackendTls::verified(server_name, ca_bundle))
+    Ok(BackendTls { ca_bundle, ..tls })
+}
+
+fn alt_name(name: &Lenient<SubjectAltName>) -> Option<String> {
+    let Lenient::Valid(name) = name else { return None };
+    match &*name.r#type {
+        "Hostname" => Hostname::parse(&name.hostname).map(|hostname| hostname.to_string()),
+        "URI" if name.uri.contains("://") => Some(name.uri.clone()),
+        _ => None,
+    }
 }

@@ -3,6 +3,7 @@
 use weir_config::document::Item;
 
 use super::kong_annotations::ServiceSettings;
+use super::retry::RetryPolicy;
 use super::tls_policy::BackendTls;
 use crate::resources::{Certificate, Kind, Name, origin, with_hash};
 
@@ -22,7 +23,7 @@ pub(crate) struct Upstream {
     pub(crate) listener_tls: Option<Box<BackendTls>>,
 }
 
-/// Upstream settings from the annotations of an Ingress, or from a Gateway. Each combination is a separate upstream.
+/// Upstream settings from the annotations of an Ingress, a route rule or a Gateway. Each combination is a separate upstream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UpstreamOptions {
     /// A label for the TLS settings, if they differ from the Service's. It becomes part of the upstream's name.
@@ -31,6 +32,7 @@ pub(crate) struct UpstreamOptions {
     pub(crate) idle_timeout_secs: Option<u32>,
     /// The key of `balance: hash:KEY`.
     pub(crate) hash_by: Option<String>,
+    pub(crate) retry: Option<Box<RetryPolicy>>,
     /// The Gateway whose client certificate is presented. Gateways must not share such connections.
     pub(crate) client_cert_gateway: Option<Name>,
 }
@@ -44,6 +46,7 @@ impl UpstreamOptions {
             self.connect_timeout_secs.map(|secs| format!("_connect{secs}")),
             self.idle_timeout_secs.map(|secs| format!("_idle{secs}")),
             hash_key.map(|key| format!("_hash-{}", key.replace(':', "-"))),
+            self.retry.as_ref().map(|retry| format!("_{}", retry.label())),
             gateway.map(|gateway| format!("_{}", with_hash("client", &gateway.to_string()))),
         ];
         parts.into_iter().flatten().collect()
@@ -57,6 +60,9 @@ impl UpstreamOptions {
             if let Some(seconds) = seconds {
                 upstream.set(key, format!("{seconds}s"));
             }
+        }
+        if let Some(retry) = &self.retry {
+            upstream.put("retries", retry.to_item(upstream.origin()));
         }
         if let Some(key) = &self.hash_by {
             upstream.set("balance", format!("hash:{key}"));

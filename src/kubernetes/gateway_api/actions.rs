@@ -1,11 +1,11 @@
-//! Translates the backends, filters and timeouts of a route rule into its action.
+//! Translates the backends, filters, timeouts and retries of a route rule into its action.
 
 use weir_config::Origin;
 use weir_config::document::Item;
 
 use super::filters;
-use crate::backend::{BackendResolver, Upstream};
-use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
+use crate::backend::{BackendResolver, RetryPolicy, Upstream};
+use crate::resources::spec::route::{BackendRef, Filter, Retry, Timeouts};
 use crate::resources::{Kind, Name, Problem, unsupported};
 use crate::route_model::{Action, Backend, WEIGHT_MAX};
 
@@ -29,12 +29,17 @@ impl Action {
         filters: &[Filter],
         backends: &[BackendRef],
         timeouts: &Timeouts,
+        retry: Option<&Retry>,
         context: RuleContext<'_>,
         unresolved: &mut Vec<Problem>,
     ) -> Result<Self, Problem> {
         let mut action = Self::error(context.no_backend_status());
+        let retry = retry.map(|one| RetryPolicy::read(one, timeouts)).transpose()?;
         for reference in backends {
-            let upstream = context.resolve_upstream(reference, unresolved);
+            let mut upstream = context.resolve_upstream(reference, unresolved);
+            if let Some(upstream) = &mut upstream {
+                upstream.options.retry = retry.clone().map(Box::new);
+            }
             action.backends.push(Backend {
                 upstream,
                 weight: reference.weight.unwrap_or(1).min(WEIGHT_MAX),

@@ -1,5 +1,7 @@
 //! The statuses of `GatewayClass`es, Gateways and `ListenerSet`s.
 
+use std::net::IpAddr;
+
 use serde_json::{Value, json};
 
 use super::gateways::Gateway;
@@ -11,10 +13,11 @@ use crate::report::{Condition, StatusUpdate, merge_conditions, updated_status};
 use crate::resources::spec::gateway::GatewayClassSpec;
 use crate::resources::{GATEWAY_API_GROUP, Kind, ParsedObject, Problem, array_items};
 
-/// The supported Gateway API features, sorted. The conformance suite tests all of them. `GatewayInfrastructure` is omitted: it
-/// requires generated resources to be in the Gateway's namespace, where no Service could select Weir's pods.
-const SUPPORTED_FEATURES: [&str; 35] = [
+/// The supported Gateway API features, sorted. `GatewayInfrastructure` is omitted: it requires generated resources to be in the
+/// Gateway's namespace, where no Service could select Weir's pods.
+const SUPPORTED_FEATURES: [&str; 41] = [
     "BackendTLSPolicy",
+    "BackendTLSPolicySANValidation",
     "GRPCRoute",
     "GRPCRouteNamedRouteRule",
     "Gateway",
@@ -22,7 +25,9 @@ const SUPPORTED_FEATURES: [&str; 35] = [
     "GatewayBackendClientCertificate",
     "GatewayFrontendClientCertificateValidation",
     "GatewayHTTPListenerIsolation",
+    "GatewayHTTPSListenerDetectMisdirectedRequests",
     "GatewayPort8080",
+    "GatewayStaticAddresses",
     "HTTPRoute",
     "HTTPRoute303RedirectStatusCode",
     "HTTPRoute307RedirectStatusCode",
@@ -46,6 +51,9 @@ const SUPPORTED_FEATURES: [&str; 35] = [
     "HTTPRouteRequestPercentageMirror",
     "HTTPRouteRequestTimeout",
     "HTTPRouteResponseHeaderModification",
+    "HTTPRouteRetry",
+    "HTTPRouteRetryBackendTimeout",
+    "HTTPRouteRetryConnectionError",
     "HTTPRouteSchemeRedirect",
     "ListenerSet",
     "ReferenceGrant",
@@ -185,15 +193,11 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
     });
     let client = gateway.backend_client_certificate.as_ref();
     let client = client.and_then(|found| found.as_ref().err());
-    let mut wanted = gateway.object.spec.addresses.iter().map(|one| &one.value);
-    let has = |value: &String| value.is_empty() || addresses.iter().any(|one| one["value"] == **value);
-    let missing = wanted.find(|value| !has(value));
     let programmed =
         if gateway.rejection.is_some() || !gateway.listeners.iter().any(|one| is_served(one, service)) {
             Some(Problem::new("Invalid", "the Gateway has no valid listener"))
-        } else if let Some(address) = missing {
-            let message = format!("the load balancer has not assigned the requested address {address}");
-            Some(Problem::new("AddressNotUsable", message))
+        } else if let Some(problem) = unassigned_address_problem(gateway, service) {
+            Some(problem)
         } else if addresses.is_empty() {
             let message = "waiting for an address to be assigned to the Gateway's Service";
             Some(Problem::new("AddressNotAssigned", message))
@@ -205,6 +209,23 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
         Condition::new("Programmed", programmed.as_ref()),
         Condition::new("ResolvedRefs", client.or(unresolved.as_ref())),
     ]
+}
+
+/// Explains why the Gateway's Service lacks one of the addresses in `spec.addresses`, if it does.
+fn unassigned_address_problem(gateway: &Gateway<'_>, service: &ServiceState) -> Option<Problem> {
+    let assigned = service.addresses.iter().filter_map(|one| one.ip.parse().ok());
+    let assigned: Vec<IpAddr> = assigned.collect();
+    let requested = gateway.object.spec.addresses.iter().map(|one| &one.value);
+    let mut requested = requested.filter(|value| !value.is_empty()).enumerate();
+    let (index, address) =
+        requested.find(|(_, value)| !value.parse().is_ok_and(|ip| assigned.contains(&ip)))?;
+    let remedy = match index {
+        _ if service.lacks_load_balancer => "set `kubernetes.service.type` to LoadBalancer",
+        0 => "if it ignores `loadBalancerIP`, request the address in `infrastructure.annotations`",
+        _ => "a Service requests only one, so request the others in `infrastructure.annotations`",
+    };
+    let message = format!("the load balancer has not assigned the requested address {address}; {remedy}");
+    Some(Problem::new("AddressNotUsable", message))
 }
 
 fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condition> {

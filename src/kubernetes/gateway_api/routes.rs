@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::actions::RuleContext;
 use crate::backend::BackendResolver;
 use crate::kong;
-use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
+use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, Retry, RouteSpec, Timeouts};
 use crate::resources::{
     Hostname, Kind, Lenient, Objects, ParsedObject, Problem, is_alphanumeric_or, origin, unsupported,
 };
@@ -18,6 +18,7 @@ struct RuleParts<'r> {
     filters: &'r [Filter],
     backends: &'r [BackendRef],
     timeouts: Timeouts,
+    retry: Option<&'r Retry>,
 }
 
 /// Reads all `HTTPRoute`s and `GRPCRoute`s, in order of precedence.
@@ -34,6 +35,7 @@ pub(crate) fn read_routes<'o>(
             filters: &rule.filters,
             backends: &rule.backend_refs,
             timeouts: rule.timeouts.clone(),
+            retry: rule.retry.as_ref(),
         }));
     }
     for object in objects.parse_each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
@@ -48,6 +50,7 @@ pub(crate) fn read_routes<'o>(
                 request: Some("0s".to_owned()),
                 backend_request: None,
             },
+            retry: None,
         }));
     }
     routes.sort_by_cached_key(|route| (route.metadata.creation_timestamp.clone(), route.name, route.kind));
@@ -123,7 +126,14 @@ fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut V
         matches.push(Match::default());
     }
     let (filters, backends) = (parts.filters, parts.backends);
-    match Action::read(filters, backends, &parts.timeouts, context, unresolved) {
+    match Action::read(
+        filters,
+        backends,
+        &parts.timeouts,
+        parts.retry,
+        context,
+        unresolved,
+    ) {
         Ok(action) => Rule::new(parts.name.unwrap_or_default().to_owned(), matches, action),
         Err(problem) => invalid_rule(matches, context, problem),
     }

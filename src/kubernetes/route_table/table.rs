@@ -143,6 +143,18 @@ impl RouteTable<'_> {
         names
     }
 
+    /// Returns the hostnames of the listeners on each HTTPS port that has several.
+    pub(crate) fn listener_hostnames(&self, gateways: &[Gateway<'_>]) -> BTreeMap<String, BTreeSet<String>> {
+        let ports = self.ports.iter();
+        ports
+            .filter(|port| port.has_tls && port.listener_indexes.len() > 1)
+            .map(|port| {
+                let hostnames = port.listeners_in(gateways).map(|one| one.hostname.to_string());
+                (port.name.clone(), hostnames.collect())
+            })
+            .collect()
+    }
+
     /// Returns the names of the proxy routes for each set of Kong plugins.
     pub(crate) fn route_names_by_plugin_set(&self) -> BTreeMap<usize, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();

@@ -201,6 +201,7 @@ fn run_pipeline(
     }
     if let Ok(config) = &mut config {
         config.counter_names = table.rate_limit_counter_names();
+        config.extensions.listener_hostnames = table.listener_hostnames(&gateways);
     }
     if let Some(source) = source {
         *source = validated.repaired_document.unwrap_or_else(assemble);

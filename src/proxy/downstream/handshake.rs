@@ -154,7 +154,14 @@ async fn negotiate_proxy_and_tls(
         Some(terminator) => {
             let (stream, certificate) = accept_tls(terminator, stream, hello).await.map_err(failed)?;
             connection.worker().metrics_shard().tls_handshakes.add(1);
-            Ok((EstablishedStream::Http(stream), peer.with_tls(certificate)))
+            let mut peer = peer.with_tls(certificate);
+            // A proxy may send the requests of all hosts over one connection, and does not reconnect after a 421.
+            if let ClientStream::Tls(tls) = &stream
+                && !peer.is_trusted
+            {
+                peer.server_name = tls.get_ref().1.server_name().map(Box::from);
+            }
+            Ok((EstablishedStream::Http(stream), peer))
         }
     }
 }

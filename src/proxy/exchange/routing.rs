@@ -17,7 +17,7 @@ use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::{Captures, MatchTarget, RequestAttrs};
 use crate::route::{
     ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RouteOutcome, RouteState,
-    may_keep_dot_segments,
+    is_misdirected, may_keep_dot_segments,
 };
 
 /// A request that has a route.
@@ -48,6 +48,12 @@ pub(super) fn route<'r, 'c>(
     let slashes = shared.config().routing.escaped_slashes;
     let path = RequestPath::try_new(request.uri().path(), slashes).map_err(bad_path_rejection)?;
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
+    if !shared.config().extensions.listener_hostnames.is_empty()
+        && let Some(server_name) = &context.connection.peer().server_name
+        && is_misdirected(shared.config(), context.listener_index, server_name, host)
+    {
+        return Err(Rejection::Misdirected.into());
+    }
     let scheme = client_scheme(request.headers(), context.connection.peer());
     let lookup = MatchInput {
         listener_index: context.listener_index,

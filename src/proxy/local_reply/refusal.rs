@@ -18,6 +18,8 @@ pub(crate) enum Rejection {
     BadRequest(&'static str),
     /// No route matches the request. The message is the same as Kong's.
     NoRoute,
+    /// The TLS connection was opened for another listener of the Gateway than the one that serves the host.
+    Misdirected,
     /// The method is one that a gateway does not support: CONNECT or TRACE.
     MethodNotAllowed,
     /// The request has no valid credential. The messages are the same as Kong's.
@@ -71,6 +73,7 @@ impl Rejection {
             Self::BadRequest(_) | Self::Upstream(UpstreamError::ClientGone) => StatusCode::BAD_REQUEST,
             Self::PaymentRequired => StatusCode::PAYMENT_REQUIRED,
             Self::NoRoute => StatusCode::NOT_FOUND,
+            Self::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
             Self::DeniedByRule(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
@@ -99,7 +102,7 @@ impl Rejection {
             | Self::InvalidBody(..)
             | Self::ExpectationFailed
             | Self::UnsupportedTransferCoding => RefusalReason::Malformed,
-            Self::NoRoute => RefusalReason::NoRoute,
+            Self::NoRoute | Self::Misdirected => RefusalReason::NoRoute,
             Self::IpRestricted { .. } => RefusalReason::Address,
             Self::MethodNotAllowed => RefusalReason::Method,
             Self::Unauthenticated { .. } => RefusalReason::Unauthenticated,
@@ -142,6 +145,7 @@ impl Rejection {
         match self {
             Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthUnavailable(message) => message,
             Self::NoRoute => "no Route matched with those values",
+            Self::Misdirected => "the host does not match the TLS server name; use a new connection",
             Self::MethodNotAllowed => "method not allowed",
             Self::Unauthenticated { has_credential, .. } if *has_credential => "Unauthorized",
             Self::Unauthenticated { .. } => "No API key found in request",

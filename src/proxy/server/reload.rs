@@ -155,7 +155,7 @@ impl Reloader {
         }
         let workers = config.proxy.workers;
         let previous_upstreams = &shared.upstreams;
-        let upstreams = previous_upstreams.reconfigured(&config.upstreams, &config.dns, workers);
+        let upstreams = previous_upstreams.reconfigured(&config, workers);
         upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
         let access_log = open_access_log(shared, &config)?;

@@ -103,7 +103,7 @@ impl ProxyShared {
         hasher: IdentityHasher,
         on_due: GossipWaker,
     ) -> Self {
-        let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
+        let upstreams = Upstreams::new(&config, config.proxy.workers);
         let connections_max = config.proxy.connections_max;
         let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));
         let process = ProcessState {

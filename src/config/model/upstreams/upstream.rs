@@ -131,6 +131,17 @@ pub struct RetryConfig {
     pub budget_min: u32,
 }
 
+/// The settings of an upstream that the released [`UpstreamConfig`] has no field for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExtraUpstreamSettings {
+    /// Whether to retry after a response timeout.
+    pub retries_on_timeout: bool,
+    /// The minimum delay before a retry.
+    pub retry_backoff: Duration,
+    /// The hostnames and URIs of which a server's certificate must have one. If empty, it must have the server name.
+    pub subject_alt_names: Vec<String>,
+}
+
 /// The outlier ejection policy, which temporarily excludes endpoints that fail requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EjectionConfig {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, STATUS_RANGE, TARGET_URL};
+use crate::schema::forms::{
+    HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, STATUS_RANGE, SUBJECT_ALT_NAME, TARGET_URL,
+};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
     self, AnyOf, Boolean, Bytes, Duration as Between, Enum, Fraction, Integer, List, Object, Text,
@@ -133,6 +135,12 @@ pub(crate) static ATTEMPTS_MAX: Setting<u32> = key("tries", Integer(1, 10))
     .default("3")
     .into_typed_setting();
 
+pub(crate) static RETRY_BACKOFF: Setting<Duration> = key("backoff", Between("0s", "1day"))
+    .doc("Minimum delay before a retry. Jitter is added.")
+    // A retry usually goes to another server, which needs no time to recover.
+    .default("0s")
+    .into_typed_setting();
+
 pub(crate) static RETRY_BODY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
     .doc("Maximum body buffered for retries.")
     // Fits most API request bodies, and is small compared with the buffers of a connection.
@@ -155,9 +163,13 @@ static RETRIES: Settings = section(
     "retries",
     &[
         ATTEMPTS_MAX.key,
-        key("on", List(&AnyOf(&[Enum(&["reset"]), FAILURE_STATUS])))
-            .doc("Retry conditions for idempotent requests. `[]` retries only connect failures.")
-            .default("[reset]"),
+        key(
+            "on",
+            List(&AnyOf(&[Enum(&["reset", "timeout"]), Integer(400, 599)])),
+        )
+        .doc("Retry conditions for idempotent requests. `[]` retries only connect failures.")
+        .default("[reset]"),
+        RETRY_BACKOFF.key,
         RETRY_BODY_BYTES_MAX.key,
         RETRY_BUDGET_PERMILLE.key,
         RETRY_BUDGET_MIN.key,
@@ -259,6 +271,8 @@ static TLS: Settings = section(
         key("server_name", Text(&HOST_NAME))
             .doc("Name for SNI and certificate verification.")
             .default_doc("target's host"),
+        key("subject_alt_names", List(&Text(&SUBJECT_ALT_NAME)))
+            .doc("The certificate must have one of these names, instead of `server_name`."),
         key("certificate", Text(&PEM)).doc("Client certificate chain for mTLS."),
         key("key", Text(&PEM)).doc("Client private key."),
         ACCEPT_ANY_CERTIFICATE.key,

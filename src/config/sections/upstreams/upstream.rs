@@ -6,14 +6,14 @@ use super::settings as keys;
 use super::timeouts::UpstreamTimeouts;
 use super::values::{
     RetryCause, gateway_error_statuses, parse_balancing_algorithm, parse_failure_status, parse_protocol,
-    parse_retry_cause, parse_status_range,
+    parse_retry_cause, parse_status_range, parse_subject_alt_name,
 };
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::load_balancing::Balance;
 use crate::model::upstreams::upstream::{
-    EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
-    UpstreamTls,
+    EjectionConfig, ExtraUpstreamSettings, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig,
+    UpstreamProtocol, UpstreamTls,
 };
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::syntax::{parse_request_path, parse_server_name, pem, target_or_service_parser};
@@ -26,7 +26,7 @@ pub(crate) fn read_upstream(
     timeouts: UpstreamTimeouts,
     surroundings: &HostInfo,
     report: &ErrorCollector,
-) -> Option<UpstreamConfig> {
+) -> Option<(UpstreamConfig, ExtraUpstreamSettings)> {
     let remedy = "add at least one target, such as `http://127.0.0.1:9000`";
     section.require_elements("targets", remedy);
     let target = target_or_service_parser(surroundings.services);
@@ -45,7 +45,8 @@ pub(crate) fn read_upstream(
     let protocol = section.value("protocol", parse_protocol);
     let balance = section.value("balance", parse_balancing_algorithm);
     let slow_start = section.read_optional_spanned(&keys::SLOW_START);
-    let tls = read_tls(&mut section, &targets, report);
+    let mut extra = ExtraUpstreamSettings::default();
+    let tls = read_tls(&mut section, &targets, &mut extra, report);
     check_protocol(protocol.as_ref(), &targets, report);
     check_slow_start(slow_start.as_ref(), balance.as_ref(), report);
     let upstream = UpstreamConfig {
@@ -63,16 +64,14 @@ pub(crate) fn read_upstream(
         pending_max: section.read(&keys::PENDING_REQUESTS_MAX),
         pending_timeout: section.read(&keys::PENDING_REQUEST_TIMEOUT),
         slow_start: slow_start.map_or(Duration::ZERO, |found| found.value),
-        retries: read_retries(&mut section),
+        retries: read_retries(&mut section, &mut extra),
         ejection: read_ejection(&mut section),
         health: read_health_check(&mut section),
         tls,
     };
     section.finish();
-    Some(UpstreamConfig {
-        name: name?,
-        ..upstream
-    })
+    let name = name?;
+    Some((UpstreamConfig { name, ..upstream }, extra))
 }
 
 fn read_weighted_target(
@@ -90,14 +89,16 @@ fn read_weighted_target(
     Some(Target { weight, ..url?.value })
 }
 
-fn read_retries(section: &mut Section<'_>) -> RetryConfig {
+fn read_retries(section: &mut Section<'_>, extra: &mut ExtraUpstreamSettings) -> RetryConfig {
     let mut section = section.section("retries");
     let on = section.values("on", parse_retry_cause);
     let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], Spanned::into_values);
     let status = |cause: &RetryCause| match cause {
-        RetryCause::Reset => None,
+        RetryCause::Reset | RetryCause::Timeout => None,
         RetryCause::Status(status) => Some(*status),
     };
+    extra.retries_on_timeout = on.contains(&RetryCause::Timeout);
+    extra.retry_backoff = section.read(&keys::RETRY_BACKOFF);
     let retries = RetryConfig {
         tries: section.read(&keys::ATTEMPTS_MAX),
         on_reset: on.contains(&RetryCause::Reset),
@@ -153,7 +154,12 @@ fn read_health_check(section: &mut Section<'_>) -> Option<HealthConfig> {
     })
 }
 
-fn read_tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -> UpstreamTls {
+fn read_tls(
+    section: &mut Section<'_>,
+    targets: &[Target],
+    extra: &mut ExtraUpstreamSettings,
+    report: &ErrorCollector,
+) -> UpstreamTls {
     let has_tls = section.has("tls");
     let mut section = section.section("tls");
     let certificate = section.value("certificate", pem);
@@ -167,6 +173,9 @@ fn read_tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollect
             report.error(&one.at, problem, "set both `certificate` and `key`");
         }
     }
+    section.reject_empty_list("subject_alt_names", "add at least one name, or remove the key");
+    let names = section.values("subject_alt_names", parse_subject_alt_name);
+    extra.subject_alt_names = names.map_or_else(Vec::new, Spanned::into_values);
     let tls = UpstreamTls {
         ca_file: section.optional_value("ca_file", pem),
         server_name: section.optional_value("server_name", parse_server_name),

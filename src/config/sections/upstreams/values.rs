@@ -5,6 +5,7 @@ use http::StatusCode;
 use crate::diagnostics::error::{did_you_mean, did_you_mean_or};
 use crate::model::upstreams::load_balancing::{Balance, InvalidBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
+use crate::sections::syntax::is_host_name;
 use crate::text::scalars::{BadValue, fail, invalid, sanitize_for_message};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
@@ -16,16 +17,30 @@ pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetryCause {
     Reset,
+    Timeout,
     Status(StatusCode),
 }
 
 pub(crate) fn parse_retry_cause(text: &str) -> Result<RetryCause, BadValue> {
-    if text == "reset" {
-        return Ok(RetryCause::Reset);
+    match (text, text.parse().map(StatusCode::from_u16)) {
+        ("reset", _) => Ok(RetryCause::Reset),
+        ("timeout", _) => Ok(RetryCause::Timeout),
+        (_, Ok(Ok(status))) if (400..600).contains(&status.as_u16()) => Ok(RetryCause::Status(status)),
+        _ => {
+            let remedy = "use `reset`, `timeout`, or a status from 400 to 599";
+            invalid("retry condition", text, remedy)
+        }
     }
-    let remedy = "use `reset`, 429, or a status from 500 to 599";
-    let status = parse_failure_status(text).or_else(|_| invalid("retry condition", text, remedy))?;
-    Ok(RetryCause::Status(status))
+}
+
+/// Parses an absolute URI, or a hostname whose first label may be `*`.
+pub(crate) fn parse_subject_alt_name(text: &str) -> Result<String, BadValue> {
+    let is_uri = text.find("://").is_some_and(|at| at > 0) && text.bytes().all(|b| b.is_ascii_graphic());
+    if is_uri || is_host_name(text.strip_prefix("*.").unwrap_or(text)) {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use a hostname, or a URI such as `spiffe://example.com/app`";
+    invalid("subject alternative name", text, remedy)
 }
 
 /// Parses an HTTP status that can count as an upstream failure: 429 or 5xx.

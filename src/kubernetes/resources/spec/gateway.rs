@@ -228,5 +228,13 @@ pub(crate) struct BackendTlsValidation {
     pub(crate) well_known: Option<String>,
     pub(crate) hostname: String,
     #[serde(default)]
-    pub(crate) subject_alt_names: Vec<Value>,
+    pub(crate) subject_alt_names: Vec<Lenient<SubjectAltName>>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct SubjectAltName {
+    pub(crate) r#type: String,
+    pub(crate) hostname: String,
+    pub(crate) uri: String,
 }

@@ -51,6 +51,16 @@ pub(crate) struct HttpRule {
     pub(crate) filters: Vec<Filter>,
     pub(crate) backend_refs: Vec<BackendRef>,
     pub(crate) timeouts: Timeouts,
+    pub(crate) retry: Option<Retry>,
+}
+
+/// The retry policy of a rule (GEP-1731).
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Retry {
+    pub(crate) codes: Vec<i64>,
+    pub(crate) attempts: Option<i64>,
+    pub(crate) backoff: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

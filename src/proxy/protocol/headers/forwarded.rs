@@ -36,6 +36,8 @@ pub(crate) struct ClientPeer {
     /// `http` or `https`.
     scheme: UrlScheme,
     pub(crate) certificate: ClientCertificate,
+    /// The server name (SNI) of a TLS client that is not a trusted proxy.
+    pub(crate) server_name: Option<Box<str>>,
     /// The header in which trusted proxies report the client's address.
     pub(crate) client_ip_header: ClientIpHeader,
 }
@@ -50,6 +52,7 @@ impl ClientPeer {
             address_text: ip_header_value(address),
             scheme: UrlScheme::Http,
             certificate: ClientCertificate::default(),
+            server_name: None,
             client_ip_header: config.client_ip_header,
         }
     }

@@ -119,6 +119,7 @@ async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
 async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
     let load = move || {
         let options = ClientTlsOptions {
+            subject_alt_names: &[],
             trust: ca.as_deref().map_or(ServerTrust::System, ServerTrust::CaFile),
             identity: None,
             offers_http2: false,

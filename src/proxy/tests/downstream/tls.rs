@@ -270,6 +270,7 @@ async fn fetch_served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'sta
     use crate::transport::socket::Socket;
     use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust};
     let options = ClientTlsOptions {
+        subject_alt_names: &[],
         trust: ServerTrust::Insecure,
         identity: None,
         offers_http2: false,
@@ -611,5 +612,43 @@ async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
             .unwrap()
             .to_string();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_for_another_gateway_listener_gets_421_unless_a_trusted_proxy_sends_it() {
+    let authority = TestCa::new();
+    authority.issue_to_files("a", &["a.test", "*.b.test", "c.test", "127.0.0.1"]);
+    let tls = SINGLE_CERT_YAML.replace("FOLDER", &authority.folder.path().display().to_string());
+    let upstream = MockUpstream::spawn_echo().await;
+    let client = authority.trusting_client();
+    for (proxies, misdirected) in [("192.0.2.1", 421), ("127.0.0.1", 200)] {
+        let yaml = format!(
+            "node_id: n1\nlisten: [{{name: https, address: '127.0.0.1:0', tls: {{{tls}}}}}]\n\
+             proxy: {{workers: 1, trusted_proxies: [{proxies}]}}\nupstreams: [{{name: up, targets: ['http://{}']}}]\n",
+            upstream.address
+        );
+        let mut config = Config::from_yaml("test", &yaml).unwrap();
+        let hostnames = ["a.test", "*.b.test", "*.c.b.test", "exact.b.test"].map(String::from);
+        config.extensions.listener_hostnames = [("https".to_owned(), hostnames.into())].into();
+        let shared = proxy_shared_from_config(config, Arc::new(|| Box::pin(std::future::ready(()))));
+        let gateway = Gateway::start_from_shared(shared);
+        for (server_name, host, status) in [
+            ("a.test", "A.test.:443", 200),
+            ("a.test", "X.b.test.:443", misdirected),
+            ("x.b.test", "y.z.b.test", 200),
+            ("x.b.test", "y.c.b.test", misdirected),
+            ("x.b.test", "exact.b.test", misdirected),
+            ("exact.b.test", "x.b.test", misdirected),
+            // One of the two names selects no listener, or there is no SNI.
+            ("a.test", "b.test", 200),
+            ("c.test", "a.test", 200),
+            ("127.0.0.1", "a.test", 200),
+        ] {
+            let mut connection = client.connect(&gateway, server_name).await.unwrap();
+            connection.send(&GET.replace("a.test", host)).await;
+            let response = with_timeout(connection.read_message()).await;
+            assert_eq!(response.status(), status, "{server_name} {host}");
+        }
     }
 }

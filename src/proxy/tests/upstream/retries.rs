@@ -441,3 +441,38 @@ async fn a_retry_after_does_not_delay_the_retry_at_another_target() {
         assert_eq!(busy.connection_count(), before + 1);
     }
 }
+
+#[tokio::test]
+async fn a_response_timeout_is_retried_only_if_configured_and_idempotent() {
+    for (on, method, attempts) in [("timeout", "PUT", 3), ("timeout", "POST", 1), ("reset", "PUT", 1)] {
+        let silent =
+            MockUpstream::spawn(|mut peer, _| async move { while peer.fill_read_buffer().await {} }).await;
+        let settings = format!("    response_timeout: 100ms\n    retries: {{on: [{on}]}}\n");
+        let gateway = start_with_upstream(&silent, &settings);
+        let request = format!("{method} / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi");
+        assert_eq!(with_timeout(gateway.send_request(&request)).await.status(), 504);
+        eventually("all attempts arrive", async || {
+            silent.connection_count() == attempts
+        })
+        .await;
+        assert_eq!(gateway.metrics().upstreams[0].retries + 1, attempts as u64);
+    }
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "measures a minimum delay")]
+async fn each_retry_waits_for_the_backoff_within_the_total_timeout() {
+    let flaky = flaky_upstream(2).await;
+    let closed = closed_port_address().await;
+    for (address, settings, status) in [
+        (flaky.address, "retries: {backoff: 150ms}", 200),
+        (closed, "retries: {backoff: 150ms}", 502),
+        (closed, "retries: {backoff: 1h}, total_timeout: 300ms", 504),
+    ] {
+        let yaml = format!("upstreams: [{{name: up, targets: ['http://{address}'], {settings}}}]");
+        let gateway = start_gateway(&yaml);
+        let started = tokio::time::Instant::now();
+        assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), status);
+        assert!(started.elapsed() >= Duration::from_millis(300), "{status}");
+    }
+}

@@ -388,3 +388,28 @@ async fn ca_files_and_client_certificates_report_their_expiry() {
         assert_eq!(client.metrics().certificates, reported);
     }
 }
+
+#[tokio::test]
+async fn subject_alt_names_replace_the_server_name_but_not_the_ca() {
+    let authority = TestCa::new();
+    let other_authority = TestCa::new();
+    authority.issue_to_files("a", &["a.test", "*.wild.test", "spiffe://a.test/app"]);
+    let (server, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
+    for (server_name, names, authority, status) in [
+        ("b.test", "A.test", &authority, 200),
+        ("b.test", "x.wild.test", &authority, 200),
+        ("b.test", "'*.wild.test'", &authority, 200),
+        ("b.test", "c.test, 'spiffe://a.test/app'", &authority, 200),
+        ("a.test", "c.test, '*.test', x.y.wild.test", &authority, 502),
+        ("a.test", "'spiffe://a.test/App'", &authority, 502),
+        ("a.test", "'spiffe://a.test/ap'", &authority, 502),
+        ("a.test", "'spiffe://a.test/app'", &other_authority, 502),
+    ] {
+        let tls = format!(
+            "tls: {{ca_file: FOLDER/ca.pem, server_name: {server_name}, subject_alt_names: [{names}]}}"
+        );
+        let gateway = start_gateway(server.address(), authority, &tls);
+        let response = with_timeout(gateway.send_request(GET)).await;
+        assert_eq!(response.status(), status, "{tls}");
+    }
+}

@@ -21,6 +21,8 @@ use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
 pub(crate) struct ClientTlsOptions<'a> {
     /// The method of verifying the upstream's certificate.
     pub(crate) trust: ServerTrust<'a>,
+    /// The names of which the certificate must have one. If empty, it must have the server name.
+    pub(crate) subject_alt_names: &'a [String],
     /// The client certificate for mutual TLS, if any.
     pub(crate) identity: Option<ClientIdentity<'a>>,
     /// Whether ALPN offers HTTP/2 in addition to HTTP/1.1.
@@ -72,7 +74,7 @@ impl ClientTls {
         }
         let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let builder = builder.map_err(|error| TlsError::Setup(error.to_string()))?;
-        let verifier = verifier(options.trust, files.ca.as_ref())?;
+        let verifier = verifier(options, files.ca.as_ref())?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let cert_expiries = files.expiries();
         let mut config = match files.identity {
@@ -170,14 +172,14 @@ impl PemFiles {
 }
 
 /// Returns the certificate verifier for the given trust method and CA file.
-fn verifier(trust: ServerTrust<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
-    let verifier = match (trust, ca) {
+fn verifier(options: &ClientTlsOptions<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
+    let verifier = match (options.trust, ca) {
         (ServerTrust::Insecure, _) => Ok(ServerVerifier::insecure()),
         (_, Some(file)) => ServerVerifier::from_ca_file(&file.ca_certs()?),
         (_, None) => ServerVerifier::from_system_cas(&system_roots()?),
     };
     let verifier = verifier.map_err(|error| TlsError::Setup(explain(&error)))?;
-    Ok(Arc::new(verifier))
+    Ok(Arc::new(verifier.with_alt_names(options.subject_alt_names)))
 }
 
 /// The certificates in `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else in the system's store.

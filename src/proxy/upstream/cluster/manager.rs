@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
-use weir_config::{DnsConfig, UpstreamConfig};
+use weir_config::{Config, DnsConfig, UpstreamConfig};
 
 use crate::transport::tls::TlsError;
 use crate::upstream::cluster::state::UpstreamState;
@@ -23,12 +23,18 @@ pub(crate) struct Upstreams {
 }
 
 impl Upstreams {
-    /// Creates the upstreams of `configs`, in order, for the given number of workers.
-    pub(crate) fn new(configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
-        let state = |config: &UpstreamConfig| Arc::new(UpstreamState::new(config, workers));
+    /// Creates the upstreams of `root`, in order, for the given number of workers.
+    pub(crate) fn new(root: &Config, workers: usize) -> Self {
+        let state = |config: &UpstreamConfig| {
+            Arc::new(UpstreamState::new(
+                config,
+                root.extensions.upstream(config),
+                workers,
+            ))
+        };
         Self {
-            states: configs.iter().map(state).collect(),
-            dns: dns.clone(),
+            states: root.upstreams.iter().map(state).collect(),
+            dns: root.dns.clone(),
             service_addresses: OnceLock::new(),
         }
     }
@@ -39,24 +45,26 @@ impl Upstreams {
         let _ = self.service_addresses.set(addresses);
     }
 
-    /// Returns the upstreams for a reload to `configs`. An unchanged upstream keeps its endpoints, their health and its
+    /// Returns the upstreams for a reload to `root`. An unchanged upstream keeps its endpoints, their health and its
     /// connections. Upstreams with TLS files are always recreated, which closes connections to servers that are no longer
     /// trusted.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
-    pub(crate) fn reconfigured(&self, configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
+    pub(crate) fn reconfigured(&self, root: &Config, workers: usize) -> Self {
         let now = std::time::Instant::now();
         let named = self.states.iter();
         let named: HashMap<&str, _> = named.map(|state| (state.config.name.as_str(), state)).collect();
         let state = |config: &UpstreamConfig| {
             let known = named.get(config.name.as_str()).copied();
-            let kept = known.filter(|state| *state.config == *config && !state.has_tls_files());
+            let extra = root.extensions.upstream(config);
+            let kept = known
+                .filter(|state| *state.config == *config && state.extra == extra && !state.has_tls_files());
             kept.cloned().unwrap_or_else(|| {
-                Arc::new(UpstreamState::new(config, workers).inherit_counters_and_dns(known, now))
+                Arc::new(UpstreamState::new(config, extra, workers).inherit_counters_and_dns(known, now))
             })
         };
         Self {
-            states: configs.iter().map(state).collect(),
-            dns: dns.clone(),
+            states: root.upstreams.iter().map(state).collect(),
+            dns: root.dns.clone(),
             service_addresses: self.service_addresses.clone(),
         }
     }
@@ -118,7 +126,7 @@ mod tests {
                 all.join(", ")
             );
             let config = Config::from_yaml("test", &yaml).unwrap();
-            let upstreams = Upstreams::new(&config.upstreams, &config.dns, 1);
+            let upstreams = Upstreams::new(&config, 1);
             let states = upstreams.states().iter().rev().take(2);
             states.for_each(|state| state.worker_counters(0).retries.add(3));
             let readings = upstreams.stats();

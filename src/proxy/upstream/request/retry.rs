@@ -39,6 +39,7 @@ use crate::runtime::deferred::{Deferred, boxed, ready_later, ready_now};
 use crate::telemetry::metrics::WorkerCounters;
 use crate::upstream::client::message::{SendOptions, SendResult};
 use crate::upstream::cluster::retry_budget::RetryPermit;
+use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::{RequestLossReason, UpstreamError};
 use crate::upstream::load_balancer::tried::TriedEndpoints;
@@ -48,7 +49,7 @@ use crate::upstream::pool::lease::{Connection, Lease};
 use crate::upstream::pool::pinned::{PinnedConnection, has_connection_auth, requests_connection_auth};
 use crate::upstream::timeouts::Timeouts;
 
-/// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
+/// The maximum jitter of the first retry, which doubles with each retry. The actual jitter is random between zero and the
 /// maximum, so that requests that failed together are not retried together.
 const BASE_BACKOFF: Duration = Duration::from_millis(25);
 
@@ -127,7 +128,7 @@ impl<'r> RequestAttempts<'r> {
         upstream.counters().requests_in_flight.add(1);
         let config = &upstream.state.config;
         let is_idempotent = is_idempotent(request.method());
-        if is_idempotent && retries_on_status(config) && !params.options.is_memory_low {
+        if is_idempotent && retries_sent_requests(&upstream.state) && !params.options.is_memory_low {
             request.body_mut().enable_replay(config.retries.body_bytes_max);
         }
         // HTTP/2 has no upgrades (RFC 9113 §8.6).
@@ -289,6 +290,10 @@ impl<'r> RequestAttempts<'r> {
                     return Err(error);
                 }
                 debug_events::log_retry(&self.params, &pool, &error);
+                let backoff = upstream.state.extra.retry_backoff;
+                if !is_free && !backoff.is_zero() {
+                    boxed(tokio::time::sleep(backoff)).await;
+                }
                 *now = Instant::now();
                 Ok(None)
             }
@@ -415,11 +420,13 @@ impl<'r> RequestAttempts<'r> {
         is_reused: bool,
         pool: &Rc<EndpointPool>,
     ) -> StepAfterAttempt {
+        let is_retriable_timeout =
+            self.upstream.state.extra.retries_on_timeout && matches!(error, UpstreamError::ResponseTimeout);
         let (is_safe, is_free) = match loss {
             Some(RequestLossReason::GoAway | RequestLossReason::Undelivered) => (true, true),
             Some(RequestLossReason::RefusedStream) => (true, false),
             Some(RequestLossReason::Unknown) => (self.is_idempotent, is_reused && !self.needs_new_conn),
-            None => (false, false),
+            None => (is_retriable_timeout && self.is_idempotent, false),
         };
         if error.failure_label().is_some() && !is_free {
             pool.record_failure();
@@ -429,7 +436,7 @@ impl<'r> RequestAttempts<'r> {
                 debug_events::log_retry(&self.params, pool, &error);
                 return StepAfterAttempt::Continue(Duration::ZERO);
             }
-            if self.config().retries.on_reset
+            if (is_retriable_timeout || self.config().retries.on_reset)
                 && let Some(pause) = self.plan_retry(pool, None)
             {
                 debug_events::log_retry(&self.params, pool, &error);
@@ -514,13 +521,13 @@ impl<'r> RequestAttempts<'r> {
         self.upstream.counters().retries.add(1);
         let delay_max = BASE_BACKOFF.saturating_mul(1 << self.retry_count.min(5));
         self.retry_count += 1;
-        self.upstream.random_jitter(delay_max)
+        self.upstream.state.extra.retry_backoff + self.upstream.random_jitter(delay_max)
     }
 
     /// Returns whether to buffer the request body. Buffering is useful only if the request might be retried after the attempt
     /// on `lease`.
     fn should_buffer_body(&self, lease: &Lease) -> bool {
-        let has_retries = self.attempts_left > 0 && retries_on_status(self.config());
+        let has_retries = self.attempts_left > 0 && retries_sent_requests(&self.upstream.state);
         // An HTTP/2 server may report that it did not process a request, and an idle connection may have closed before the
         // request arrived.
         let may_be_lost = lease.protocol() == HttpVersion::Http2 || lease.is_reused;
@@ -536,7 +543,8 @@ fn is_idle_408_response(UpstreamResponse { response, lease }: &UpstreamResponse)
     is_timeout && has_connection_close(response.headers()) && !waits_for_client
 }
 
-fn retries_on_status(config: &UpstreamConfig) -> bool {
-    let retries = &config.retries;
-    retries.tries > 1 && (retries.on_reset || !retries.on_statuses.is_empty())
+fn retries_sent_requests(state: &UpstreamState) -> bool {
+    let retries = &state.config.retries;
+    retries.tries > 1
+        && (retries.on_reset || !retries.on_statuses.is_empty() || state.extra.retries_on_timeout)
 }
