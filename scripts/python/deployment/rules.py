@@ -39,7 +39,7 @@ class Rule:
 
 
 def _selectors(objects: Objects) -> Iterator[str]:
-    labels = [found["spec"]["template"]["metadata"]["labels"] for found in of_kind(objects, *WORKLOADS)]
+    labels = [found["spec"]["template"]["metadata"]["labels"] for found in of_kind(objects, *WORKLOADS, "Job")]
     labels += [found["metadata"]["labels"] for found in of_kind(objects, "Pod")]
     for found in objects:
         # A workload has to select its own pods, the others those of any.

@@ -39,7 +39,7 @@ securityContext:
 {{- $container := include "weir.commandContainer" .root -}}
 {{- $pod := include "weir.commandPod" .root -}}
 {{- /* The pod template of a Job is immutable, so a change needs a new name. */ -}}
-{{- $job := printf "%s-%s" (trunc 57 $name) (print $container $pod | sha256sum | trunc 5) }}
+{{- $job := printf "%s-%s" (trunc 57 $name) (print .root.Chart.Version $container $pod | sha256sum | trunc 5) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -57,6 +57,17 @@ metadata: {{- toYaml $metadata | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}}
+{{- if .root.Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- toYaml $metadata | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: {{ $name }}}
+  policyTypes: [Ingress]
+  ingress: []
+{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -67,7 +78,7 @@ spec:
   template:
     metadata:
       # A sidecar would keep the Job from completing.
-      labels: {sidecar.istio.io/inject: "false"}
+      labels: {app.kubernetes.io/name: {{ $name }}, sidecar.istio.io/inject: "false"}
       annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: {{ $name }}
