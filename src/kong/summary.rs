@@ -51,7 +51,9 @@ impl ConversionSummary {
 /// Whether the key path `key` is `parent` or nested in it. The routes nested in a service do not count as part of it.
 fn is_key_path_within(key: &str, parent: &str) -> bool {
     let rest = key.strip_prefix(parent);
-    rest.is_some_and(|rest| rest.is_empty() || (rest.starts_with('.') && !rest.starts_with(".routes[")))
+    rest.is_some_and(|rest| {
+        rest.is_empty() || (rest.starts_with(['.', '[']) && !rest.starts_with(".routes["))
+    })
 }
 
 impl fmt::Display for ConversionSummary {

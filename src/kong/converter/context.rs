@@ -8,6 +8,16 @@ use crate::routes::{RequestHandling, RouteDraft, build_route_drafts};
 use crate::summary::RouteSummaryEntry;
 use crate::upstreams::{ServiceTarget, convert_services};
 
+/// The top-level sections that can affect every route with authentication.
+const CONSUMER_SECTIONS: [&str; 6] = [
+    "consumers",
+    "consumer_groups",
+    "keyauth_credentials",
+    "basicauth_credentials",
+    "jwt_secrets",
+    "acls",
+];
+
 /// The Kong model with its translated services and routes, shared by all conversion steps.
 pub(crate) struct Converter<'m, 'a> {
     pub(super) model: &'m Model<'a>,
@@ -33,7 +43,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
     }
 
-    /// Returns a summary entry for each converted Kong route, with the key paths of the Kong records that configure the route.
+    /// Returns a summary entry for each enabled Kong route, with the key paths of the Kong records that configure the route.
     pub(crate) fn route_outlines(&self) -> Vec<RouteSummaryEntry> {
         let mut outlines: Vec<RouteSummaryEntry> = Vec::new();
         let mut by_route = HashMap::new();
@@ -51,10 +61,20 @@ impl<'m, 'a> Converter<'m, 'a> {
                 }),
             }
         }
+        // A skipped route has no draft, and a finding gives the reason.
+        for (index, route) in self.model.routes.iter().enumerate() {
+            let service = route.service.map(|service| &self.services[service]);
+            if !by_route.contains_key(&index) && !matches!(service, Some(ServiceTarget::Disabled)) {
+                outlines.push(RouteSummaryEntry {
+                    key_paths: self.route_key_paths(index),
+                    fail_closed_reason: None,
+                });
+            }
+        }
         outlines
     }
 
-    /// Returns the key paths of the route at index `route`, and of its service, upstream and plugins.
+    /// Returns the key paths of the route at index `route`, and of its service, upstream, plugins and consumers.
     fn route_key_paths(&self, route: usize) -> Vec<String> {
         let model = self.model;
         let mut keys = vec![model.routes[route].entity.record.location.path.to_string()];
@@ -67,6 +87,15 @@ impl<'m, 'a> Converter<'m, 'a> {
             let host = host.or_else(|| record.text("host")).unwrap_or_default();
             let upstreams = model.upstreams.iter().filter(|upstream| upstream.name == host);
             keys.extend(upstreams.map(|upstream| upstream.record.location.path.to_string()));
+        }
+        if !self.auth_plugins(route).is_empty() {
+            keys.extend(CONSUMER_SECTIONS.map(str::to_owned));
+            let plugins = model.plugins.iter().filter(|Plugin { scope, .. }| {
+                scope.is_consumer_scoped()
+                    && scope.route.is_none_or(|only| only == route)
+                    && (scope.service.is_none() || scope.service == model.routes[route].service)
+            });
+            keys.extend(plugins.map(|plugin| plugin.location.path.to_string()));
         }
         let plugins = model.route_plugins(route);
         keys.extend(plugins.map(|plugin| plugin.location.path.to_string()));

@@ -119,13 +119,14 @@ impl<'m> Converter<'m, '_> {
                     self.diagnostics
                         .warn(at, unsupported(), "requests are forwarded without it");
                 }
+                PluginSupport::UnconvertedObservability if kind == "tls-metadata-headers" => {
+                    let instead = "upstreams receive `X-Forwarded-Client-Cert`, see docs/tls.md";
+                    self.diagnostics.warn(at, unsupported(), instead);
+                }
                 PluginSupport::UnconvertedObservability => {
                     let instead = match kind {
                         "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
                         "acme" => "configure certificates on the listener, see docs/tls.md",
-                        "tls-metadata-headers" => {
-                            "upstreams receive `X-Forwarded-Client-Cert`, see docs/tls.md"
-                        }
                         _ => "no data is exported, see docs/access-log.md",
                     };
                     self.diagnostics.warn_harmless(at, unsupported(), instead);

@@ -140,7 +140,7 @@ impl MatchReader<'_> {
         if record.text("path_handling") == Some("v1") {
             let instead = "paths are joined as in `v0`, the default since Kong 3.0";
             let at = record.location_of("path_handling");
-            notes.warn_harmless(&at, "`v1` is not supported", instead);
+            notes.warn(&at, "`v1` is not supported", instead);
         }
         let protocols = record.texts("protocols");
         let is_http =

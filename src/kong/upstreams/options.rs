@@ -36,7 +36,7 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
     if let Some(text) = record.text("write_timeout").filter(|text| *text != "60000") {
         let shown_text = sanitize_for_message(text);
         let problem = format!("a write timeout (`{shown_text}`) is not supported");
-        notes.warn_harmless(&record.location_of("write_timeout"), problem, instead);
+        notes.warn(&record.location_of("write_timeout"), problem, instead);
     }
 }
 
