@@ -241,7 +241,14 @@ impl<'a> Model<'a> {
             group: parent.group.or(resolve(&self.groups, "consumer_group")),
         };
         // In a converted plugin, `partials` holds only Redis settings. The other fields are read below, if they matter.
-        record.ignore_fields(&["partials", "protocols", "run_on", "ordering", "condition"]);
+        record.ignore_fields(&[
+            "partials",
+            "protocols",
+            "run_on",
+            "ordering",
+            "condition",
+            "expressions",
+        ]);
         let is_enabled = record.read_flag("enabled", true);
         let mut config = record.read_record("config");
         if let Some(name) = record.text("_config") {

@@ -40,6 +40,7 @@ pub(super) fn report_execution_fields(record: &Record<'_>) {
         "",
         "the plugin applies to all requests, or closes its routes if it is a request transformer",
     );
+    record.warn_unless_default("expressions", "", "the values in `config` apply");
     record.warn_unless_default("run_on", "first", everywhere);
     record.warn_unless_default(
         "ordering",

@@ -2,6 +2,7 @@
 
 use weir_config::document::Item;
 use weir_config::sanitize_for_message;
+use weir_rules::CompositeKey;
 
 use crate::consumers::groups;
 use crate::input::Diagnostics;
@@ -48,7 +49,11 @@ pub(crate) fn convert_to_rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mu
     let group = |at| format!("group:{}", groups::consumer_group_name(model, at));
     item.set_if_some("for", scope.consumer.map(consumer).or(scope.group.map(group)));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
-    let by = if is_advanced { "identifier" } else { "limit_by" };
+    let by = match is_advanced {
+        true if config.is_set("compound_identifier") => "compound_identifier",
+        true => "identifier",
+        false => "limit_by",
+    };
     let path = put_count_by(model, plugin, &mut item, by);
     let mode = if is_advanced {
         put_advanced_settings(plugin, &mut item, notes)
@@ -153,34 +158,62 @@ fn put_count_by(
     key: &'static str,
 ) -> Option<String> {
     let config = &plugin.config;
-    let (header, path) = (config.text("header_name"), config.text("path"));
-    let configured = config.text(key).unwrap_or("consumer");
+    let path = config.text("path");
+    config.ignore_fields(&["header_name"]);
+    let identifiers = match key {
+        "compound_identifier" => config.texts(key),
+        _ => vec![config.text(key).unwrap_or("consumer")],
+    };
     // A `for` key selects either consumers or a path, not both.
-    let exact_path = path.filter(|_| configured == "path" && !plugin.scope.is_consumer_scoped());
-    let by = match configured {
+    if identifiers == ["path"] && path.is_some() && !plugin.scope.is_consumer_scoped() {
+        item.set("by", "ip");
+        return path.map(str::to_owned);
+    }
+    let mut parts = Vec::new();
+    for identifier in identifiers {
+        let part = convert_identifier(model, plugin, key, identifier);
+        if !parts.contains(&part) {
+            parts.push(part);
+        }
+    }
+    if parts.len() > CompositeKey::PARTS_MAX {
+        parts.truncate(CompositeKey::PARTS_MAX);
+        let problem = format!("more than {} identifiers are not supported", parts.len());
+        config.warn(key, problem, "the later ones are ignored");
+    }
+    item.set("by", parts.join("+"));
+    None
+}
+
+/// Returns the part of a rule's `by` for one `identifier` of the field `key`.
+fn convert_identifier(model: &Model<'_>, plugin: &Plugin<'_>, key: &str, identifier: &str) -> String {
+    let config = &plugin.config;
+    match identifier {
         // Without authentication, all clients are counted by IP address.
         by @ ("consumer" | "credential") if model.has_authentication => by.to_owned(),
         "ip" | "consumer" | "credential" => "ip".to_owned(),
-        "path" if exact_path.is_some() => "ip".to_owned(),
+        "route" => {
+            let instead = "a route that is converted to several routes has a counter for each";
+            config.warn(key, "counting by `route` may differ", instead);
+            "route".to_owned()
+        }
         "service" => "upstream".to_owned(),
         "header" => {
             if !config.is_set("header_name") {
                 let remedy = "set the name of the header to count by";
                 config.report_error("header_name", "missing", remedy);
             }
-            format!("header:{}", header.unwrap_or_default())
+            format!("header:{}", config.text("header_name").unwrap_or_default())
         }
         other => {
-            let subject = path.map_or(sanitize_for_message(other), |path| {
+            let subject = config.text("path").map_or(sanitize_for_message(other), |path| {
                 format!("{} {}", sanitize_for_message(other), sanitize_for_message(path))
             });
             let problem = format!("counting by `{subject}` is not supported");
             config.warn(key, problem, "requests are counted by IP address");
             "ip".to_owned()
         }
-    };
-    item.set("by", by);
-    exact_path.map(str::to_owned)
+    }
 }
 
 /// Adds the settings of `rate-limiting-advanced`, which has limits and window sizes in two lists. Returns the sync mode.
@@ -212,6 +245,10 @@ fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnosti
     }
     put_throttling(plugin, item, notes);
     config.ignore_fields(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
+    // `compound_identifier` overrides the first, and only `enforce_consumer_groups` uses the second.
+    config.ignore_fields(&["identifier", "consumer_groups"]);
+    config.warn_unless_default("counter_key", "consumer.id", "each consumer has its own counter");
+    config.warn_unless_default("custom_key", "", "requests are counted by their identifier");
     config.warn_unless_default("retry_after_jitter_max", "0", "`Retry-After` has no jitter");
     config.warn_unless_default(
         "enforce_consumer_groups",

@@ -5,7 +5,7 @@ use super::*;
 /// Returns a file with `field` in the record called `place`.
 fn kong_file(place: &str, field: &str) -> String {
     let template = "_format_version: '3.0'
-services: [{name: s, url: 'https://pool', tls_verify: true, routes: [{name: r, paths: [/]}], <service>}]
+services: [{name: s, url: 'https://pool', tls_verify: true, routes: [{name: r, paths: [/], <route>}], <service>}]
 upstreams: [{name: pool, targets: [{target: 'a:1'}], healthchecks: {
   active: {type: https, healthy: {interval: 1, <healthy>}, unhealthy: {timeouts: 1}, <active>},
   passive: {unhealthy: {timeouts: 1}, <passive>}, <checks>}, <upstream>}]
@@ -39,7 +39,12 @@ fn a_field_is_reported_unless_it_has_its_default() {
         acl | always_use_authenticated_groups | false | true
         cors | allow_origin_absent | true | false
         limit | retry_after_jitter_max | 0.0 | 5
-        limit | enforce_consumer_groups | false | true
+        limit | counter_key | consumer.id | consumer.custom_id
+        limit | custom_key | null | a
+        limit | enforce_consumer_groups | false, consumer_groups: [g] | true, consumer_groups: [g]
+        plugin | expressions | {custom_key: null, limit: []} | {limit: [principal.metadata.limit]}
+        route | path_handling | v0 | v1
+        service | write_timeout | 60000 | 5
         service | ca_certificates | [] | [x]
         service | tls_sans | {dnsnames: null} | {dnsnames: [a]}
         service | tls_verify_depth | null | 0
@@ -113,4 +118,50 @@ fn kong_identity_is_an_error_only_if_it_is_enabled() {
     let file = kong_file("key", "principals: {enabled: false, directory: default}");
     assert!(convert_with_findings(&file).1.is_empty());
     assert!(conversion_errors(&file.replace("false", "true")).contains("principals.enabled"));
+}
+
+#[test]
+fn a_compound_identifier_overrides_the_identifier() {
+    for (identifiers, by, finding_count) in [
+        ("null", "upstream", 0),
+        ("[]", "upstream", 0),
+        ("[consumer, ip, ip]", "consumer+ip", 0),
+        ("[header, service]", "header:x-a+upstream", 0),
+        ("[ip, route]", "ip+route", 1),
+        ("[ip, path]", "ip", 1),
+        (
+            "[consumer, credential, header, ip, service]",
+            "consumer+credential+header:x-a+ip",
+            1,
+        ),
+    ] {
+        let fields = format!("identifier: service, header_name: x-a, compound_identifier: {identifiers}");
+        let (config, findings) = convert_with_findings(&kong_file("limit", &fields));
+        assert_eq!(config.to_unredacted_json()["rules"][0]["by"], by);
+        assert_eq!(findings.len(), finding_count, "{findings:?}");
+    }
+}
+
+#[test]
+fn the_summary_counts_skipped_routes_and_the_differences_of_consumers() {
+    let base = "_format_version: '3.0'
+services: [{name: s, url: 'http://h', routes: [{name: a, paths: [/a], plugins: [{name: key-auth}]}, {name: b, paths: [/b]}]}]";
+    for (more, expected) in [
+        ("consumers: [{username: u}]", (2, 0)),
+        (
+            "consumers: [{username: u, keyauth_credentials: [{key: k, ttl: 5}]}]",
+            (1, 1),
+        ),
+        (
+            "consumers: [{username: u}]\nplugins: [{name: proxy-cache, consumer: u}]",
+            (1, 1),
+        ),
+        ("routes: [{name: c, service: s, paths: ['~/c(?=d)']}]", (2, 1)),
+    ] {
+        let file = format!("{base}\n{more}").replace("{username", "{id: u, username");
+        let summary = convert("kong.yml", &file, SyncPolicyMapping::Followed)
+            .unwrap()
+            .summary;
+        assert_eq!((summary.same, summary.different), expected, "{more}");
+    }
 }
