@@ -39,8 +39,10 @@ pub(crate) fn restore_original_request<B>(
     }
     let method = Method::from_bytes(method.as_bytes())
         .map_err(|_| Rejection::BadRequest("invalid X-Forwarded-Method header"))?;
-    let encoded = target::percent_encode_target(uri.as_bytes());
-    let uri = encoded.as_deref().unwrap_or(uri.as_bytes());
+    let ascii = encode_utf8_query(uri.as_bytes());
+    let uri = ascii.as_deref().unwrap_or(uri.as_bytes());
+    let encoded = target::percent_encode_target(uri);
+    let uri = encoded.as_deref().unwrap_or(uri);
     // Pass an empty method, so that the target `*` is rejected even for OPTIONS.
     target::check_relative(b"", uri).map_err(Rejection::ProtocolViolation)?;
     let uri = PathAndQuery::try_from(uri).map_err(|_| Rejection::ProtocolViolation(Violation::Target))?;
@@ -52,6 +54,24 @@ pub(crate) fn restore_original_request<B>(
     headers.remove(MAX_FORWARDS);
     headers.remove(ACCESS_CONTROL_REQUEST_METHOD);
     Ok(())
+}
+
+/// Percent-encodes raw UTF-8 in the query of `uri`, which curl sends and proxies accept. Returns `None` if there is none.
+///
+/// Other non-ASCII bytes stay invalid: the application receives them raw, and may decode or trim them to a restricted path.
+fn encode_utf8_query(uri: &[u8]) -> Option<Vec<u8>> {
+    let (path, query) = uri.split_at(memchr::memchr(b'?', uri)?);
+    if query.is_ascii() || std::str::from_utf8(query).is_err() {
+        return None;
+    }
+    let mut encoded = path.to_vec();
+    for &byte in query {
+        match byte.is_ascii() {
+            true => encoded.push(byte),
+            false => encoded.extend_from_slice(format!("%{byte:02X}").as_bytes()),
+        }
+    }
+    Some(encoded)
 }
 
 fn single_header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h HeaderValue> {

@@ -42,6 +42,8 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
             // The subrequest is a GET, so its response has a body.
             ("HEAD", "/a?q=1", key, 429, Some("0")),
             ("POST", "/a?q=<2>", key, 200, Some("1")),
+            ("POST", "/a?q=é", key, 200, Some("1")),
+            ("POST", "/a?q=%C3%A9", key, 200, Some("0")),
         ] {
             proxy.send(&format_auth_subrequest(method, uri, more)).await;
             let response = proxy.read_message().await;
@@ -98,7 +100,8 @@ async fn an_untrusted_or_incomplete_subrequest_is_rejected_and_not_counted() {
             ));
         }
         invalid.extend(
-            ["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| format_auth_subrequest("OPTIONS", uri, "")),
+            ["", "a", "http://a/", "/a b", "/a#b", "/é?é", "*"]
+                .map(|uri| format_auth_subrequest("OPTIONS", uri, "")),
         );
         invalid.extend([
             format_auth_subrequest("G T", "/", ""),
