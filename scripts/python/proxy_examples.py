@@ -117,7 +117,7 @@ def has_peers(admin: Address, count: int) -> bool:
         return sum(peer["state"] == "live" for peer in json.load(response)["peers"]) == count
 
 
-def await_serving(proxy: Process, address: Address) -> None:
+def await_serving(proxy: Process, address: Address, status: int = 200) -> None:
     """Traefik listens before it has loaded its routes."""
     proxy.await_listening(address)
-    wait_until(f"{proxy.name} serves", lambda: http_status(address, "/") == 200)
+    wait_until(f"{proxy.name} serves", lambda: http_status(address, "/") == status)

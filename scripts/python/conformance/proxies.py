@@ -5,7 +5,9 @@ from __future__ import annotations
 import hashlib
 import itertools
 import os
+import re
 import signal
+import socket
 import sys
 import threading
 from collections import Counter
@@ -31,6 +33,7 @@ BURST = 30
 CLIENTS = (f"127.0.1.{number}" for number in itertools.count(1))
 RATE_LIMIT_HEADERS = ("RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset")
 VISITORS = (f"198.51.100.{number}" for number in itertools.count(1))
+FORGED_CONSUMER = {f"x{a}CONSUMER{b}username": "admin" for a, b in itertools.product("-_.", repeat=2)}
 # The settings of a real site, each of which is inserted after its key in an example.
 SURROUNDINGS = {
     "weir.yaml": {
@@ -38,6 +41,7 @@ SURROUNDINGS = {
         "trusted_proxies: [": f"{CDN}, ",
         "routes:\n": "  - {name: api, path_prefix: /api, upstream: app, auth: on}\n"
         "  - {name: old, path_prefix: /old, redirect: {host: new.test, port: 81, status: 308}}\n"
+        "  - {name: gone, path: /gone, respond: {status: 410}}\n"
         "  - {name: open, hosts: [open.test], upstream: app}\n"
         "  - {name: export, path: /export, upstream: app}\n",
         "rules:\n": "  - {name: export, route: export, rate: 60/hour, burst: 1, queue: {wait: 5m}}\n",
@@ -87,7 +91,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response({"/forbidden": 403, "/moved": 302}.get(self.path, 200))
         self.send_header("Cache-Control", "max-age=60")
         self.send_header("X-Arrival", str(len(self.server.arrived)))
-        self.send_header("X-Seen-Consumer", ",".join(self.headers.get_all("X-Consumer-Username", [])))
+        consumers = [value for name, value in self.headers.items() if re.fullmatch("(?i)x.consumer.username", name)]
+        self.send_header("X-Seen-Consumer", ",".join(consumers))
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -189,6 +194,7 @@ def run(report: Report, *, quick: bool) -> None:
             # A hop has no timeout that a queue could exceed.
             if not front.name.startswith("traefik-hop"):
                 long_queue(report, front)
+                unusual_requests(report, front)
         nginx = next(front for front in fronts if front.name.startswith("nginx"))
         report.equal("nginx: its own 403 stays 403", post(nginx.addresses[0], "127.0.2.1").status, 403)
         is_allowed = application(deployed, page["limits.py"])
@@ -209,6 +215,7 @@ def run(report: Report, *, quick: bool) -> None:
         is_allowed_closed = application(deployed, failing_closed(page["limits.py"]))
         results = [check("export", "bob", "1/year") for check in (is_allowed, is_allowed_closed)]
         report.equal("limits.py: fails open, or closed", results, [True, False])
+    client_ip_header(report, page)
     fair_shares(report, page["fair-shares.yaml"])
 
 
@@ -235,7 +242,10 @@ def limits(report: Report, front: Front, app: App) -> None:
     for size in sizes:
         with suppress(ConnectionError):
             post(address, client, headers={"Authorization": "x" * size})
-    report.equal(f"{front.name}: a large header does not fail open", app.arrived.count(client), LIMIT + 2)
+    for count in range(84, 104):
+        with suppress(ConnectionError):
+            post(address, client, headers={f"X-{index}": "x" for index in range(count)})
+    report.equal(f"{front.name}: large or many headers do not fail open", app.arrived.count(client), LIMIT + 2)
     client = next(CLIENTS)
     found_once = (post(address, client, "/crash").status, app.arrived.count(client))
     report.equal(f"{front.name}: a failure of the application is not repeated", found_once, (502, 1))
@@ -255,12 +265,12 @@ def behind_cdn(report: Report, front: Front) -> None:
 
 def with_cache(report: Report, front: Front) -> None:
     get = partial(send, front.addresses[0], next(CLIENTS))
-    forged = {"X-Consumer-Username": "admin"}
+    forged = FORGED_CONSUMER | {"Connection": "keep-alive, x-Consumer-username"}
     first, second = (get("/api", forged | {"X-Api-Key": "key"}).headers for _ in range(2))
     found = (first["X-Arrival"] == second["X-Arrival"], get("/api", {}).status)
     has_cache = front.name.startswith(("nginx", "haproxy"))
     report.equal(f"{front.name}: a cacheable page still needs a key", found, (has_cache, 401))
-    consumers = [headers["X-Seen-Consumer"] or "" for headers in (first, get("/public", forged).headers)]
+    consumers = [headers["X-Seen-Consumer"] or "" for headers in (first, get("/public", FORGED_CONSUMER).headers)]
     report.equal(f"{front.name}: only Weir names the consumer", consumers, ["ann", ""])
 
 
@@ -282,6 +292,36 @@ def uploads_and_redirects(report: Report, front: Front, app: App) -> None:
         with suppress(ConnectionError):
             post(address, client, "/old?" + "<" * length)
     report.equal(f"{front.name}: a long redirect does not fail open", app.arrived.count(client), 0)
+
+
+def unusual_requests(report: Report, front: Front) -> None:
+    client = next(CLIENTS)
+    for head, status in (
+        ("GET /?q=é HTTP/1.1\r\nHost: a", 200),
+        ("GET /api?q=é HTTP/1.1\r\nHost: a", 401),
+        ("GET /api HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a", 401),
+        ("GET /empty HTTP/1.1\r\nHost: a\r\nX-Empty:\r\nTE: trailers", 200),
+        ("GET /gone HTTP/1.1\r\nHost: a", 410),
+        ("GET / HTTP/1.0\r\nHost: a", 200),
+        ("GET / HTTP/1.0", 400),
+    ):
+        with socket.create_connection(front.addresses[0], 40, (client, 0)) as stream, HTTPResponse(stream) as response:
+            stream.sendall(f"{head}\r\n\r\n".encode())
+            response.begin()
+            report.equal(f"{front.name}: {head!r}", response.status, status)
+
+
+def client_ip_header(report: Report, page: dict[str, str]) -> None:
+    """Each proxy passes on a header that its example does not name."""
+    header = "cloudfront-viewer-address"
+    config = page["weir.yaml"].replace("\nproxy:", f"\nproxy:\n  client_ip_header: {header}")
+    with deployment() as (_, deployed):
+        deployed.weir(config.replace("/minute", "/year"))
+        for name in ("traefik-auth.yaml", "Caddyfile", "haproxy.cfg", "nginx.conf"):
+            proxy, address = deployed.proxy(name, page[name])
+            await_serving(proxy, address, status=400)
+            found = [logins(address, CDN, {header: f"{next(VISITORS)}:443"}) for _ in range(2)]
+            report.equal(f"{name}: each visitor in {header} gets the limit", found, [LIMITED] * 2)
 
 
 def long_queue(report: Report, front: Front) -> None:
@@ -334,6 +374,8 @@ def fails(report: Report, front: Front, app: App) -> None:
     classes = {response.status // 100 for response in at_once(2 * LIMIT, lambda _: post(address, client))}
     expected = ({2}, 2 * LIMIT) if front.fails_open else ({5}, 0)
     report.equal(f"{front.name}: without any node", (classes, app.arrived.count(client)), expected)
+    consumer = post(address, client, headers=FORGED_CONSUMER).headers.get("X-Seen-Consumer", "")
+    report.equal(f"{front.name}: without any node, there is no consumer", consumer, "")
 
 
 def application(deployed: Deployment, code: str) -> Callable[[str, str, str], bool]:
