@@ -7,6 +7,7 @@
 listen: 0.0.0.0:8000
 
 admin:
+  # For a load balancer to reach /readyz, set WEIR_ADMIN=0.0.0.0:8001 and WEIR_ADMIN_TOKEN.
   listen: 127.0.0.1:8001
 
 cluster:
