@@ -97,7 +97,12 @@ fn check_and_route<'r, 'c>(
 where
     'c: 'r,
 {
-    context.validate_request(request)?;
+    context.validate_request(request).inspect_err(|_| {
+        // A subrequest without a client address is invalid. The lookup counts it for `client-ip-unusable`.
+        if context.is_forward_auth {
+            context.client_ip(request.headers());
+        }
+    })?;
     let routed = route(context, request, context.host(), report)?;
     context.check_memory_pressure(request)?;
     Ok(routed)

@@ -220,8 +220,13 @@ fn an_untrusted_load_balancer_an_evadable_rule_and_a_ban_are_reported() {
 
 #[test]
 fn a_trusted_proxy_without_a_usable_client_address_is_reported() {
+    assert_client_address_is_reported("127.0.0.1:0");
+    assert_client_address_is_reported("[{address: '127.0.0.1:0', forward_auth: true}]");
+}
+
+fn assert_client_address_is_reported(listen: &str) {
     let yaml = format!(
-        "{BASE}listen: 127.0.0.1:0\nadmin: {{listen: '127.0.0.1:0'}}\nroutes: [{{name: r, respond: {{status: 200}}}}]\n\
+        "{BASE}listen: {listen}\nadmin: {{listen: '127.0.0.1:0'}}\nroutes: [{{name: r, respond: {{status: 200}}}}]\n\
          proxy: {{trusted_proxies: 127.0.0.1}}\nrules: [{{name: per-ip, windows: 1/minute}}]\n"
     );
     let node = Node::with(yaml, &[]);
