@@ -155,6 +155,7 @@ pub struct JwksCache {
     /// The key IDs that tokens named but the cache lacked. Verifying a token with a cached key never takes this lock.
     key_misses: Mutex<KeyMisses>,
     last_error: ArcSwapOption<String>,
+    ca_expiry: ArcSwapOption<(PathBuf, u64)>,
 }
 
 /// The error for a JWKS document without a usable key.
@@ -177,6 +178,7 @@ impl JwksCache {
             has_key_miss: AtomicBool::new(false),
             key_misses: Mutex::default(),
             last_error: ArcSwapOption::empty(),
+            ca_expiry: ArcSwapOption::empty(),
         })
     }
 
@@ -242,6 +244,19 @@ impl JwksCache {
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
         self.last_error.load().as_deref().cloned()
+    }
+
+    /// Records the display name of the CA file that a fetch has read, and its expiry in Unix seconds.
+    #[doc(hidden)]
+    pub fn record_ca_expiry(&self, expiry: Option<(PathBuf, u64)>) {
+        self.ca_expiry.store(expiry.map(Arc::new));
+    }
+
+    /// Returns the last value of [`Self::record_ca_expiry`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ca_expiry(&self) -> Option<(PathBuf, u64)> {
+        self.ca_expiry.load().as_deref().cloned()
     }
 
     /// Whether any fetch has succeeded.

@@ -85,8 +85,9 @@ async fn fetch_document(url: &JwksUrl, keys: &JwksCache, connector: &Connector) 
         headers.insert(header::AUTHORIZATION, token);
     }
     let stream = if url.tls {
-        let socket = Socket(connector.connect_tunneled(&url.host, url.port).await?);
         let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
+        keys.record_ca_expiry(tls.cert_expiries.first().cloned());
+        let socket = Socket(connector.connect_tunneled(&url.host, url.port).await?);
         MaybeTlsStream::Tls(Box::new(tls.connect(&url.host, socket).await?))
     } else {
         // Plaintext fetches bypass any outbound proxy, because the proxy could replace the keys.

@@ -475,7 +475,8 @@ impl ProxyMetrics {
         {
             expiries.extend_from_slice(&tls.cert_expiries);
         }
-        // Listeners and upstreams may share a file.
+        expiries.extend(self.issuer_keys.load().iter().filter_map(|keys| keys.ca_expiry()));
+        // Listeners, upstreams and issuers may share a file.
         expiries.sort_unstable();
         expiries.dedup_by(|a, b| a.0 == b.0);
         expiries

@@ -386,6 +386,17 @@ async fn ca_files_and_client_certificates_report_their_expiry() {
         assert!(reported[1].file.ends_with("ca.pem"));
         assert_eq!(reported[1].not_after, years * 365 * 86_400);
         assert_eq!(client.metrics().certificates, reported);
+        let yaml = format!(
+            "routes: [{{name: r, auth: {{from: jwt}}, respond: {{status: 200}}}}]\n\
+             consumers: [{{name: c, tokens: [{{issuer: i, jwks: 'https://{}/', ca: '{}'}}]}}]",
+            server.address(),
+            reported[1].file
+        );
+        let verifier = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+        eventually("the issuer's CA is reported", async || {
+            verifier.metrics().certificates == reported[1..]
+        })
+        .await;
     }
 }
 
