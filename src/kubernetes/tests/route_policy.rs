@@ -184,7 +184,8 @@ fn a_route_that_would_weaken_the_policy_of_its_gateway_is_closed() {
 
 #[test]
 fn a_policy_neither_replaces_nor_yields_to_plugins_and_annotations() {
-    let plugin = "- {kind: KongPlugin, name: key, plugin: key-auth}\n";
+    let plugin = "- {kind: KongPlugin, name: key, plugin: key-auth}
+- {kind: IngressClass, namespace: '', name: nginx, spec: {controller: k8s.io/ingress-nginx}}\n";
     let auth_url = "nginx.ingress.kubernetes.io/auth-url: 'http://two.infra.svc:8080/'";
     for (annotation, settings, expected) in [
         ("konghq.com/plugins: key", "auth: on", "503"),
@@ -198,8 +199,14 @@ fn a_policy_neither_replaces_nor_yields_to_plugins_and_annotations() {
         ),
     ] {
         let others = ingress_yaml(&format!("annotations: {{{annotation}}},"), "/") + plugin;
+        let mut cluster = cluster_with(
+            &[(INGRESS, settings)],
+            &others.replace("ingressClassName: weir", "ingressClassName: nginx"),
+        );
+        cluster.options.take_over.insert("nginx".to_owned());
+        cluster.reconcile();
         assert_eq!(
-            access(&cluster_with(&[(INGRESS, settings)], &others)),
+            access(&cluster),
             format!("open open open open {expected}"),
             "{annotation}: {settings}"
         );

@@ -172,7 +172,9 @@ fn run_pipeline(
     // Only the rules of policies depend on the routes, which are slow to read.
     let no_routes = RouteTable::default();
     let needed = if limits.is_empty() { &no_routes } else { &table };
-    if let Ok((config, _)) = validate(&|| assemble_routes(needed, &PolicyEffects::default())).config {
+    if (!limits.is_empty() || !others.is_empty())
+        && let Ok((config, _)) = validate(&|| assemble_routes(needed, &PolicyEffects::default())).config
+    {
         limits.validate(&table, &routes, &kong_config, &config, &consumers);
         others = dry_run::salvage_rules(others, &config, |origin, problem| {
             report_rule_problem(origin, problem, &mut diagnostics);

@@ -37,7 +37,7 @@ fn rule_parts() -> Vec<Value> {
         json!({"overrides": [{"name": "plan", "matches": matches, "windows": "9/minute"}]}),
         json!({"headers": {"X-RateLimit-Limit": "{limit}", "X-Typo": "{remainig}"}}),
         json!({"denied": {"content_type": "application/json", "template": "{\"wait\": {retry_after}}"}}),
-        json!({"hits": {"usage": "tokens"}}),
+        json!({"hits": {"usage": "tokens", "all": 2}}),
         json!({"windows": "5/month"}),
     ];
     for key in KEYS.split(' ') {
