@@ -209,6 +209,7 @@ impl Node {
         let request = DecidedRequest {
             decision,
             charges,
+            details: Default::default(),
             worker: thread_index(),
             tracks_clients: false,
         };

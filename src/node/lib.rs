@@ -8,17 +8,19 @@
 //! - [`Startup`] builds the limiter and joins the cluster, which yields a [`Node`].
 //! - [`Decider`] runs the decision sequence: pause check, decision, wait, count announcement and accounting. Start here.
 //! - [`RuleCounters`] records the outcome of each request in the [`DecisionCounts`] of its entry point.
+//! - [`history`] remembers who was denied, and the peak demand of the busiest clients.
 //! - [`Monitor`] detects problems, logs them and publishes them to peers. They are defined in [`weir_telemetry::problem`].
 //! - [`peers`] describes the other nodes, and [`ClusterState`] derives problems from that description.
 //! - [`http`], [`memory`] and [`secrets`] hold the HTTP conventions, memory handling and secret readers of the entry points.
 //! - [`watched_files`] reads complete versions of files that keep changing.
 //!
-//! A request that needs no wait takes no lock and allocates nothing here.
+//! An admitted request that needs no wait takes no lock and allocates nothing here.
 //!
 //! This is an internal crate without a stable API. The `weir` library exports only [`admission`].
 
 mod counts;
 mod decision;
+pub mod history;
 pub mod http;
 mod lifecycle;
 pub mod memory;

@@ -25,6 +25,7 @@ use weir_core::decide::{Decision, Limiter, Outcome, Rules};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::EVENT_TTL;
 
+use crate::history::buffer::DenialBuffers;
 use ban_log::BanLog;
 use denials::DenialCounters;
 use sharded::{Sharded, ShardedMap};
@@ -39,6 +40,7 @@ pub struct DecisionCounts {
     outcomes: Sharded<OutcomeCounts>,
     admitted_by_rule: ShardedMap<String, AtomicU64>,
     denials: DenialCounters,
+    pub(crate) denial_buffers: DenialBuffers,
     ban_log: BanLog,
     waits: WaitCounts,
     unenforced_rules: UnenforcedRules,
@@ -91,6 +93,7 @@ impl DecisionCounts {
             outcomes: Sharded::new(workers),
             admitted_by_rule: ShardedMap::new(workers),
             denials: DenialCounters::default(),
+            denial_buffers: DenialBuffers::default(),
             ban_log: BanLog::default(),
             waits: WaitCounts::default(),
             unenforced_rules: UnenforcedRules::default(),
@@ -226,10 +229,15 @@ mod tests {
             ]);
             limiter.set_rules(names.map(|name| rule(&name)).collect(), UnixMillis(0));
             let counters = RuleCounters::new(Arc::clone(&limiter), Arc::clone(&counts));
-            counters.record_rejected(RuleCounters::ALL_RULES_LABEL, DenialReason::DenyList);
+            counters.record_rejected(
+                RuleCounters::ALL_RULES_LABEL,
+                DenialReason::DenyList,
+                None,
+                Default::default(),
+            );
             for (place, rule) in limiter.rules().iter() {
                 counters.count_admitted([place], place);
-                counters.record_rejected(&rule.name, DenialReason::DenyList);
+                counters.record_rejected(&rule.name, DenialReason::DenyList, None, Default::default());
             }
             let mut stats = BTreeMap::new();
             counts.add_rule_stats(&mut stats);

@@ -1,16 +1,18 @@
 //! Records the outcome of each request under the rules of one configuration generation.
 
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_core::KeyHash;
-use weir_core::decide::{Charge, Decision, DenialReason, Limiter, Outcome, Rules, WindowState};
+use weir_core::UnixMillis;
+use weir_core::decide::{Charge, Decision, DenialReason, Limiter, Rules};
 use weir_telemetry::clock::wall_clock;
 
 use crate::counts::DecisionCounts;
 use crate::counts::sharded::Sharded;
+use crate::history::buffer::{Denial, DeniedClient, RequestDetails};
 
 /// The decision counters for the rules of one configuration generation, addressed by rule index.
 pub struct RuleCounters {
@@ -57,11 +59,17 @@ impl RuleCounters {
         }
     }
 
-    /// Counts a request that `decision` denied, in the shard of `worker`, and attributes the denial to `key`.
+    /// Counts a request that `decision` denied, in the shard of `worker`, and attributes the denial to `charge`.
     ///
     /// Returns whether this is the first known denial of the key. If so, the caller records the client's name. This node may
     /// not know the name yet, because the client may have used up its limit on other nodes.
-    pub fn record_denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
+    pub fn record_denied(
+        &self,
+        decision: &Decision,
+        charge: Option<&Charge>,
+        request: RequestDetails<'_>,
+        worker: usize,
+    ) -> bool {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
             outcomes.denied.fetch_add(1, Relaxed);
             if !decision.short.is_empty() {
@@ -71,7 +79,7 @@ impl RuleCounters {
                 outcomes.denied_without_share.fetch_add(1, Relaxed);
             }
         }
-        let Some(state) = denying_window(decision) else {
+        let Some(state) = decision.denier() else {
             return false;
         };
         let now = wall_clock();
@@ -81,46 +89,125 @@ impl RuleCounters {
             // their reason.
             if decision.created
                 && matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight)
-                && let Some(key) = key
+                && let Some(&Charge { key, .. }) = charge
                 && let Some(until) = self.limiter.banned_until(state.rule, key, now)
             {
                 self.counts.ban_log.record(&self.limiter, rule, key, until, now);
             }
         }
-        key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
+        charge.is_some_and(|charge| self.record_denied_client(decision, charge, request, false, now))
     }
 
-    /// Like [`RuleCounters::record_denied`], but takes the key from the charge of the denying rule. `charges` must hold at most
-    /// one charge per rule.
-    pub(crate) fn record_denied_charges(
+    /// Counts a request from `address` that `rule` rejected without a decision, for example by its deny list.
+    pub fn record_rejected(
+        &self,
+        rule: &str,
+        reason: DenialReason,
+        address: Option<IpAddr>,
+        request: RequestDetails<'_>,
+    ) {
+        let now = wall_clock();
+        self.counts.denials.record(rule, reason, now);
+        self.counts
+            .denial_buffers
+            .record(&rejection(rule, Some(reason), address, request), now);
+    }
+
+    /// Remembers a denial by the descriptor limit of zero called `name`, which has no rule and no counters.
+    pub fn record_zero_limit(&self, name: &str, is_shadow: bool, request: RequestDetails<'_>) {
+        let name = if name.is_empty() { "(limit of zero)" } else { name };
+        let denial = Denial {
+            is_shadow,
+            ..rejection(name, Some(DenialReason::Limit), None, request)
+        };
+        self.counts.denial_buffers.record(&denial, wall_clock());
+    }
+
+    /// Counts a request whose `charge` a shadow rule would have denied. Returns the same as [`RuleCounters::record_denied`].
+    pub fn record_shadow_denial(
         &self,
         decision: &Decision,
-        charges: &[Charge],
-        worker: usize,
+        charge: &Charge,
+        request: RequestDetails<'_>,
     ) -> bool {
-        let charge = denying_window(decision)
-            .and_then(|state| charges.iter().find(|charge| charge.rule == state.rule));
-        self.record_denied(decision, charge.map(|charge| charge.key), worker)
+        let now = wall_clock();
+        self.count_shadow_denial(charge.rule, now);
+        self.record_denied_client(decision, charge, request, true, now)
     }
 
-    /// Counts a request that `rule` rejected without a decision, for example by its deny list.
-    pub fn record_rejected(&self, rule: &str, reason: DenialReason) {
-        self.counts.denials.record(rule, reason, wall_clock());
+    /// Counts a request from `address` that the shadow rule at `index` would have rejected without a decision.
+    pub fn record_shadow_rejection(
+        &self,
+        index: usize,
+        address: Option<IpAddr>,
+        request: RequestDetails<'_>,
+    ) {
+        let now = wall_clock();
+        self.count_shadow_denial(index, now);
+        if let Some(rule) = self.rules.get(index) {
+            let denial = Denial {
+                is_shadow: true,
+                ..rejection(&rule.name, None, address, request)
+            };
+            self.counts.denial_buffers.record(&denial, now);
+        }
     }
 
-    /// Counts a request that the shadow rule at `index` would have denied, and logs the first one in each minute.
-    pub fn record_shadow_denial(&self, index: usize) {
+    /// Counts a denial by the shadow rule at `index`, and logs the first one in each minute.
+    fn count_shadow_denial(&self, index: usize, now: UnixMillis) {
         if let Some(rule) = self.rules.get(index)
-            && self.counts.denials.record_shadow_denial(&rule.name, wall_clock())
+            && self.counts.denials.record_shadow_denial(&rule.name, now)
         {
             weir_telemetry::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
         }
     }
+
+    /// Attributes a denial to the client of `charge`. Returns whether it is the first known denial of the key.
+    #[inline]
+    fn record_denied_client(
+        &self,
+        decision: &Decision,
+        charge: &Charge,
+        request: RequestDetails<'_>,
+        is_shadow: bool,
+        now: UnixMillis,
+    ) -> bool {
+        let Some(state) = decision.denier() else {
+            return false;
+        };
+        if let Some(rule) = self.rules.get(state.rule) {
+            let denial = Denial {
+                rule: &rule.name,
+                client: DeniedClient::Key(charge.key),
+                limit: Some(state),
+                reason: Some(decision.reason),
+                is_shadow,
+                hits: if request.adds_no_demand {
+                    0
+                } else {
+                    charge.hits.get().into()
+                },
+                request,
+            };
+            self.counts.denial_buffers.record(&denial, now);
+        }
+        self.limiter.denied_keys().count(charge.key, state, now)
+    }
 }
 
-fn denying_window(decision: &Decision) -> Option<&WindowState> {
-    match decision.outcome {
-        Outcome::Denied { window } => decision.windows.get(window),
-        Outcome::Admitted => None,
+fn rejection<'a>(
+    rule: &'a str,
+    reason: Option<DenialReason>,
+    address: Option<IpAddr>,
+    request: RequestDetails<'a>,
+) -> Denial<'a> {
+    Denial {
+        rule,
+        client: address.map_or(DeniedClient::Unknown, DeniedClient::Address),
+        limit: None,
+        reason,
+        is_shadow: false,
+        hits: 0,
+        request,
     }
 }

@@ -58,7 +58,7 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
 }
 
 impl<T: Default> Sharded<T> {
-    pub(super) fn new(workers: usize) -> Self {
+    pub(crate) fn new(workers: usize) -> Self {
         Self((0..workers.max(1)).map(|_| PaddedShard::default()).collect())
     }
 }

@@ -10,6 +10,7 @@ use weir_telemetry::clock::wall_clock;
 use super::Decider;
 use super::slots::Slots;
 use crate::counts::rules::RuleCounters;
+use crate::history::RequestDetails;
 
 /// A request with its final decision.
 #[derive(Clone, Copy)]
@@ -18,6 +19,8 @@ pub struct DecidedRequest<'a> {
     pub decision: &'a Decision,
     /// The charges of all rules. A denial is attributed to the first charge of the denying rule.
     pub charges: &'a [Charge],
+    /// The attributes to remember if the request is denied.
+    pub details: RequestDetails<'a>,
     /// The shard of the counters.
     pub worker: usize,
     /// Whether a rule may record the name and the tier of every client.
@@ -45,7 +48,12 @@ impl Decider {
         let mut is_new = decision.created;
         match decision.outcome {
             Outcome::Admitted => counters.count_admitted(charges.iter().map(|charge| charge.rule), worker),
-            Outcome::Denied { .. } => is_new |= counters.record_denied_charges(decision, charges, worker),
+            Outcome::Denied { .. } => {
+                let denied = decision
+                    .denier()
+                    .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
+                is_new |= counters.record_denied(decision, denied, request.details, worker);
+            }
         }
         if request.tracks_clients {
             let now = wall_clock();

@@ -13,10 +13,18 @@ use super::Monitor;
 impl Monitor {
     /// Returns this node's reply to the survey `question`.
     pub async fn answer_survey(self: &Arc<Self>, question: SurveyQuery) -> PeerReply {
+        self.build_reply(question, true).await
+    }
+
+    /// Builds the reply to `question`. Its extension names clients only if `has_names` is set.
+    async fn build_reply(self: &Arc<Self>, question: SurveyQuery, has_names: bool) -> PeerReply {
         let monitor = Arc::clone(self);
-        // This may scan all token buckets.
+        // This may scan all token buckets or counters.
         let answered = spawn_blocking(move || {
             let mut answer = monitor.limiter.clients().answer_query(&question, wall_clock());
+            if let Some(history) = monitor.history.answer(&question, has_names, wall_clock()) {
+                answer.extension = history;
+            }
             for counts in &monitor.sources.decision_counts {
                 let totals = counts.totals();
                 answer.admitted_request_total += totals.admitted;
@@ -33,7 +41,8 @@ impl Monitor {
             return;
         };
         while let Some(inquiry) = inquiries.recv().await {
-            let mut answer = self.answer_survey(inquiry.question.clone()).await;
+            let is_encrypted = self.cluster.status().sealing_key.is_some();
+            let mut answer = self.build_reply(inquiry.question.clone(), is_encrypted).await;
             if inquiry.question.new_override.is_some() {
                 answer.is_override_rejected |= self.cluster.save_client_overrides().await.is_err();
             }

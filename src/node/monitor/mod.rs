@@ -29,6 +29,7 @@ use weir_telemetry::metrics::{Metric, gauge};
 use weir_telemetry::problem::{self, Problem, Problems, join_names};
 
 use crate::counts::{DecisionCounts, RuleStats};
+use crate::history::store::History;
 use split_cluster::SplitDetector;
 
 pub use self::capacity::CapacityStats;
@@ -59,6 +60,7 @@ pub struct Monitor {
     cluster: Arc<ClusterHandle>,
     lease_wait_max: Duration,
     sources: MonitorSources,
+    history: History,
     problem_set: Problems,
     split_detector: Mutex<SplitDetector>,
 }
@@ -86,6 +88,11 @@ impl Monitor {
         sources: MonitorSources,
     ) -> Self {
         Self {
+            history: History::new(
+                Arc::clone(&limiter),
+                sources.decision_counts.clone(),
+                wall_clock(),
+            ),
             replica,
             limiter,
             cluster,
@@ -155,7 +162,7 @@ impl Monitor {
         CapacityStats::new(&self.limiter, &self.sources.decision_counts)
     }
 
-    /// Logs and publishes problems until the gossip thread stops.
+    /// Logs and publishes problems, and collects the history of clients, until the gossip thread stops.
     pub(crate) async fn run(self: Arc<Self>) {
         // Logs only the detected problems. A problem that is raised in another `Problems` set is logged by that set.
         let logged = Problems::default();
@@ -168,6 +175,7 @@ impl Monitor {
             if self.cluster.has_stopped() {
                 return;
             }
+            self.history.collect(wall_clock());
             let detected = self.detect_problems();
             logged.replace_all([self.relevant_cluster_problems(), detected.clone()].concat());
             let mut local = self.add_raised_problems(detected);

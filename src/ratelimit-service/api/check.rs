@@ -185,13 +185,30 @@ impl CheckRequest {
     pub(crate) async fn evaluate(&self, evaluator: &Evaluator, log: &RequestLog) -> Response<Body> {
         let result = match &self.target {
             CheckTarget::Rule { name, client, queue } => {
-                evaluator.check_named_rule(name, client, self.hits, *queue).await
+                evaluator
+                    .check_named_rule(
+                        name,
+                        client,
+                        self.hits,
+                        *queue,
+                        client.with_consumer(log.details()),
+                    )
+                    .await
             }
             CheckTarget::Limit { name, limit, client } => {
-                evaluator.check_limit((name, limit), client, self.hits).await
+                evaluator
+                    .check_limit(
+                        (name, limit),
+                        client,
+                        self.hits,
+                        client.with_consumer(log.details()),
+                    )
+                    .await
             }
             CheckTarget::Descriptors { domain, descriptors } => {
-                evaluator.check_descriptors(domain, descriptors).await
+                evaluator
+                    .check_descriptors(domain, descriptors, log.details())
+                    .await
             }
         };
         match result {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use weir_core::decide::{Charge, Decision, Outcome, WindowState};
 use weir_core::{Hits, Identity, KeyHash};
 use weir_node::admission::Slots;
+use weir_node::history::RequestDetails;
 use weir_node::{DecidedRequest, WaitBudget};
 use weir_telemetry::clock::wall_clock;
 
@@ -32,6 +33,7 @@ impl Evaluator {
         &self,
         domain: &str,
         requested: &[CheckDescriptor],
+        details: RequestDetails<'_>,
     ) -> Result<ServiceDecision, RequestError> {
         validate_descriptors(domain, requested)?;
         let config = self.config.load_full();
@@ -58,7 +60,7 @@ impl Evaluator {
                 matched_limit: found.map(|found| found.to_limit()),
             }
         });
-        self.decide_check(&config, &items.collect::<Vec<_>>(), false)
+        self.decide_check(&config, &items.collect::<Vec<_>>(), false, details)
             .await
     }
 
@@ -69,6 +71,7 @@ impl Evaluator {
         config: &ActiveConfig,
         items: &[CheckItem<'_>],
         queue: bool,
+        details: RequestDetails<'_>,
     ) -> Result<ServiceDecision, RequestError> {
         let enforcing =
             |item: &&CheckItem<'_>| item.matched_limit.as_ref().is_some_and(|known| !known.is_shadow);
@@ -96,21 +99,39 @@ impl Evaluator {
         let announcement = self.decider.start_gossip_flush(decision.due);
         let is_denied = is_already_denied || decision.outcome != Outcome::Admitted;
         let shadowed = shadows.iter();
-        let shadowed =
-            shadowed.map(|(at, charge)| (*at, self.decide_shadow(config, *charge, &items[*at], is_denied)));
+        let shadowed = shadowed.map(|(at, charge)| {
+            (
+                *at,
+                self.decide_shadow(config, *charge, &items[*at], is_denied, details),
+            )
+        });
         let shadowed: HashMap<usize, Decision> = shadowed.collect();
         decision.created |= shadowed.values().any(|shadow| shadow.created);
         if is_denied {
+            let zero_limits = items.iter().filter(enforcing).filter(|item| item.is_zero_limit());
+            for limit in zero_limits.filter_map(|item| item.matched_limit.as_ref()) {
+                config.counters.record_zero_limit(&limit.name, false, details);
+            }
+            let details = RequestDetails {
+                adds_no_demand: peeked.outcome != Outcome::Admitted,
+                ..details
+            };
             let mut outcomes = [(&peeked, &read_only), (&decision, &counted)].into_iter();
             if let Some((denial, charges)) = outcomes.find(|(it, _)| it.outcome != Outcome::Admitted) {
-                self.record_check(config, denial, denied_charge(charges, denial).as_slice(), items);
+                self.record_check(
+                    config,
+                    denial,
+                    denied_charge(charges, denial).as_slice(),
+                    items,
+                    details,
+                );
             }
         } else {
             let mut charges = Cow::from(&counted);
             for charge in read_only.iter().chain(shadows.iter().map(|(_, charge)| charge)) {
                 charges.to_mut().push(*charge);
             }
-            self.record_check(config, &decision, &charges, items);
+            self.record_check(config, &decision, &charges, items, details);
             self.decider.bill(&counted, &decision, now);
         }
         if let Some(announcement) = announcement {
@@ -147,10 +168,12 @@ impl Evaluator {
         decision: &Decision,
         charges: &[Charge],
         items: &[CheckItem<'_>],
+        details: RequestDetails<'_>,
     ) {
         let request = DecidedRequest {
             decision,
             charges,
+            details,
             worker: METRICS_SHARD,
             tracks_clients: self.limiter().clients().has_client_tracking_rules(),
         };
@@ -170,9 +193,10 @@ impl Evaluator {
         charge: Charge,
         item: &CheckItem<'_>,
         is_denied: bool,
+        details: RequestDetails<'_>,
     ) -> Decision {
         let (limiter, now) = (self.limiter(), wall_clock());
-        let decision = if is_denied || item.hits == 0 {
+        let mut decision = if is_denied || item.hits == 0 {
             limiter.peek(&[charge], now)
         } else {
             let mut decision = self.decider.count_shadow(charge, &mut Slots::default(), now);
@@ -183,7 +207,11 @@ impl Evaluator {
         };
         if !is_denied && decision.outcome != Outcome::Admitted {
             self.metrics.shadow_denied();
-            config.counters.record_shadow_denial(charge.rule);
+            let details = RequestDetails {
+                adds_no_demand: item.hits == 0,
+                ..details
+            };
+            decision.created |= config.counters.record_shadow_denial(&decision, &charge, details);
         }
         decision
     }

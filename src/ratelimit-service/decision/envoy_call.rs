@@ -7,8 +7,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use weir_core::Identity;
-use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
+use weir_core::decide::{Charge, Decision, Limiter, Outcome as Verdict};
+use weir_core::{Hits, Identity};
+use weir_node::history::RequestDetails;
 use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
@@ -81,9 +82,13 @@ impl Evaluator {
             let is_counted = matches!(limited.matched_limit.limit, ResolvedLimit::RuleIndex(_));
             let counted = is_counted.then(|| counts.next()).flatten();
             let (status, hit) = self.status_and_stats(&config, limited, counted.as_ref());
+            let is_shadow = limited.matched_limit.is_shadow || behavior.shadow_mode;
             if let Some(counted) = &counted {
-                let is_shadow = limited.matched_limit.is_shadow || behavior.shadow_mode;
-                self.record_decision(&config, limited, counted, is_shadow);
+                self.record_decision(&config, limited, counted, is_shadow, log);
+            } else if limited.exceeds_zero_limit() {
+                config
+                    .counters
+                    .record_zero_limit(&limited.matched_limit.name, is_shadow, log.details());
             }
             if let (Some(stats), Some(hit)) = (stats, hit) {
                 limited.record_stats(stats, descriptors, (&call.domain, &descriptor.entries), hit);
@@ -150,19 +155,37 @@ impl Evaluator {
         limited: &DescriptorWithLimit<'_>,
         counted: &CounterUpdateResult,
         is_shadow: bool,
+        log: &RequestLog,
     ) {
         let CounterUpdateResult { key, decision, .. } = counted;
         let mut is_new = decision.created;
+        let charge = |rule| Charge {
+            rule,
+            key: *key,
+            hits: Hits::ONE,
+        };
+        // The counter already has the denied hits.
+        let details = RequestDetails {
+            adds_no_demand: true,
+            ..log.details()
+        };
         match (limited.matched_limit.limit, limited.action) {
-            (ResolvedLimit::RuleIndex(_), CounterAction::AddHits(_) | CounterAction::CheckOnly)
+            (ResolvedLimit::RuleIndex(rule_index), CounterAction::AddHits(_) | CounterAction::CheckOnly)
                 if counted.is_over_limit() && !is_shadow =>
             {
-                is_new |= config.counters.record_denied(decision, Some(*key), METRICS_SHARD);
+                is_new |= config.counters.record_denied(
+                    decision,
+                    Some(&charge(rule_index)),
+                    details,
+                    METRICS_SHARD,
+                );
             }
             (ResolvedLimit::RuleIndex(rule_index), CounterAction::AddHits(_) | CounterAction::CheckOnly) => {
                 config.counters.count_admitted([rule_index], METRICS_SHARD);
                 if counted.is_over_limit() {
-                    config.counters.record_shadow_denial(rule_index);
+                    is_new |= config
+                        .counters
+                        .record_shadow_denial(decision, &charge(rule_index), details);
                 }
             }
             _ => {}

@@ -6,27 +6,43 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use http::{HeaderMap, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Response};
+use weir_node::history::RequestDetails;
 use weir_telemetry::log::{debug, debug_enabled, truncated};
 
 use super::answer::{LimitStatus, ServiceDecision};
 use crate::descriptors::tree::Entry;
 
 const LOG_TARGET: &str = "weir::request::ratelimit";
+static X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// Logs the debug events of one request. The default value logs nothing.
 #[derive(Clone, Default)]
 pub(crate) struct RequestLog {
     /// The request ID; `None` unless debug logging was enabled when the request arrived.
     request_id: Option<Arc<str>>,
+    /// The caller's `X-Request-Id`.
+    given_id: Option<HeaderValue>,
 }
 
 impl RequestLog {
     /// Uses the caller's `X-Request-Id`, or a sequence number if there is none.
     #[inline]
     pub(crate) fn new(headers: &HeaderMap) -> Self {
-        let request_id = debug_enabled().then(|| request_id(headers));
-        Self { request_id }
+        let given_id = headers
+            .iter()
+            .find(|(name, _)| **name == X_REQUEST_ID)
+            .map(|(_, id)| id.clone());
+        let request_id = debug_enabled().then(|| request_id(given_id.as_ref()));
+        Self { request_id, given_id }
+    }
+
+    /// Returns the attributes to remember if the request is denied.
+    pub(crate) fn details(&self) -> RequestDetails<'_> {
+        RequestDetails {
+            id: self.given_id.as_ref().map_or(&[], HeaderValue::as_bytes),
+            ..RequestDetails::default()
+        }
     }
 
     /// Logs the decision for each of `descriptors`. A check of a rule has no descriptors and no `domain`.
@@ -52,9 +68,9 @@ impl RequestLog {
 }
 
 #[cold]
-fn request_id(headers: &HeaderMap) -> Arc<str> {
+fn request_id(given: Option<&HeaderValue>) -> Arc<str> {
     static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(1);
-    let given = headers.get("x-request-id").and_then(|id| id.to_str().ok());
+    let given = given.and_then(|id| id.to_str().ok());
     match given.filter(|id| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic())) {
         Some(id) => truncated(id).into(),
         None => format!("ratelimit-{}", NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed)).into(),

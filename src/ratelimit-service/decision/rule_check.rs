@@ -7,6 +7,7 @@ use weir_config::{Config, DenyReason, OnMissingKey};
 use weir_core::decide::{Adjustment, DenialReason};
 use weir_core::{CountBy, Identity, LimitKind, MissingKeyPolicy, Period, Rule, WindowLimit};
 use weir_node::RuleCounters;
+use weir_node::history::RequestDetails;
 use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
@@ -29,6 +30,7 @@ impl Evaluator {
         client: &ClientIdentifiers,
         hits: Option<u64>,
         queue: Option<bool>,
+        details: RequestDetails<'_>,
     ) -> Result<ServiceDecision, RequestError> {
         let config = self.config();
         let found = config.rules.iter().find(|(_, rule)| rule.name == name);
@@ -66,7 +68,7 @@ impl Evaluator {
         }
         let tiers = config.rule_matcher.tiers(name);
         let tiers = tiers.ok_or_else(|| RequestError::UnknownRule(name.to_owned()))?;
-        let (tier, identity) = match self.select_tier(&config, name, tiers, attrs, identity) {
+        let (tier, identity) = match self.select_tier(&config, name, tiers, attrs, identity, details) {
             Ok(selected) => selected,
             Err(result) => return Ok(*result),
         };
@@ -88,7 +90,9 @@ impl Evaluator {
                 is_shadow: rule.options.shadow,
             }),
         };
-        let result = self.decide_check(&config, &[item], queue == Some(true)).await?;
+        let result = self
+            .decide_check(&config, &[item], queue == Some(true), details)
+            .await?;
         if result.is_denied && queue.is_none() && has_queue(rule) {
             self.metrics
                 .incomplete_checks(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
@@ -103,6 +107,7 @@ impl Evaluator {
         (name, limit): (&str, &str),
         client: &ClientIdentifiers,
         hits: Option<u64>,
+        details: RequestDetails<'_>,
     ) -> Result<ServiceDecision, RequestError> {
         let config = self.config();
         let key = client.key.clone().and_then(|key| String::from_utf8(key).ok());
@@ -110,7 +115,7 @@ impl Evaluator {
         let key = key.ok_or(RequestError::InvalidNameOrKey)?;
         let (limit, period, rule_index) = parse_limit(&config, limit)?;
         let tiers = config.rule_matcher.catch_all_tier();
-        if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(())) {
+        if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(()), details) {
             return Ok(*result);
         }
         let now = wall_clock();
@@ -130,7 +135,7 @@ impl Evaluator {
             }),
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
-        let mut result = self.decide_check(&config, &items, false).await?;
+        let mut result = self.decide_check(&config, &items, false, details).await?;
         // A request-supplied limit is set for one window only. If that window ended during the wait for a lease, the check was
         // admitted under the placeholder limit and must be repeated.
         let is_unlimited =
@@ -140,7 +145,7 @@ impl Evaluator {
             let usage = limiter.adjust(rule_index, key, Adjustment::Refund(hits), now);
             drop(self.decider.start_gossip_flush(usage.due));
             limiter.state_limit(rule_index, key, Some(limit), now);
-            result = self.decide_check(&config, &items, false).await?;
+            result = self.decide_check(&config, &items, false, details).await?;
         }
         for status in &mut result.statuses {
             name.clone_into(&mut status.rule);
@@ -159,6 +164,7 @@ impl Evaluator {
         tiers: ExclusiveTiers<'t>,
         attrs: CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
+        details: RequestDetails<'_>,
     ) -> Result<(&'t Tier, K), Box<ServiceDecision>> {
         let selected = config.rule_matcher.select_tier(tiers, &attrs, key);
         if let Some((list, attribute)) = attrs.unevaluated_list.into_inner() {
@@ -170,7 +176,9 @@ impl Evaluator {
             Ok(Some((tier, Some(key)))) => return Ok((tier, key)),
             Ok(Some((tier, None))) => {
                 self.metrics.shadow_denied();
-                config.counters.record_shadow_denial(tier.rule_index);
+                config
+                    .counters
+                    .record_shadow_rejection(tier.rule_index, attrs.client_ip, details);
             }
             Ok(None) => {}
             Err((rejection, tier)) => {
@@ -180,7 +188,9 @@ impl Evaluator {
                 };
                 let rule = tier.and_then(|tier| config.rules.get(tier.rule_index));
                 let rule_name = rule.map_or(RuleCounters::ALL_RULES_LABEL, |rule| &rule.name);
-                config.counters.record_rejected(rule_name, reason);
+                config
+                    .counters
+                    .record_rejected(rule_name, reason, attrs.client_ip, details);
                 (result.is_denied, result.is_forbidden, result.denial_reason) = (true, true, reason.label());
             }
         }
@@ -236,6 +246,15 @@ impl ClientIdentifiers {
             MissingKeyPolicy::Skip if self.has_multiple_keys => MissingKeyPolicy::Ip,
             missing => missing,
         })
+    }
+
+    /// Adds the consumer to `details`, unless its name is too long to remember.
+    pub(crate) fn with_consumer<'a>(&'a self, details: RequestDetails<'a>) -> RequestDetails<'a> {
+        let consumer = self
+            .consumer
+            .as_deref()
+            .filter(|name| (1..=LIMIT_NAME_BYTES_MAX).contains(&name.len()));
+        RequestDetails { consumer, ..details }
     }
 
     /// Returns the client's address and consumer, for matching selectors.

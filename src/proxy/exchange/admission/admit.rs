@@ -127,7 +127,13 @@ async fn finish_admission<'c>(
     let decision = match undecided.pending_decision {
         Some(pending) => wait(context, charges, pending, &mut limits.slots).await,
         None => {
-            let deciding = limits.decide_shadow_or_variable_cost(context, charges, plan, request);
+            let deciding = limits.decide_shadow_or_variable_cost(
+                context,
+                charges,
+                plan,
+                request,
+                authed.caller.as_ref(),
+            );
             deciding.await
         }
     };

@@ -8,11 +8,13 @@ use std::sync::Arc;
 
 use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
+use weir_auth::Caller;
 use weir_config::DenyReason;
 use weir_core::decide::headers::{HeaderSink as _, X_WEIR_DENIED, denial_explanation, write_headers};
 use weir_core::decide::{Charge, Decision, DenialReason, Outcome, Reservation, SyncAction, WindowState};
 use weir_core::{DenialResponse, HeaderStyle, Hits, Identity, MicroDollars, UnixMillis};
 use weir_node::admission::Slots;
+use weir_node::history::RequestDetails;
 use weir_node::{AttemptResult, DecidedRequest, PendingDecision, PendingGossipFlush, WaitBudget};
 use weir_telemetry::clock::wall_clock;
 
@@ -141,12 +143,19 @@ impl<'c> RateLimitState<'c> {
                 DenyReason::Denylist => DenialReason::DenyList,
                 DenyReason::MissingKey => DenialReason::Unidentified,
             };
-            shared.counters.record_rejected(rule, reason);
+            let details = context.details(subject.caller.as_ref());
+            shared
+                .counters
+                .record_rejected(rule, reason, Some(subject.client_ip), details);
             self.rejecting_rule_and_reason = Some((rule, reason));
             Rejection::DeniedByRule(barred)
         })?;
         for rule in shadowed {
-            self.record_shadow_denial(shared, rule);
+            self.shadow_denying_rules.push(rule);
+            let details = context.details(subject.caller.as_ref());
+            shared
+                .counters
+                .record_shadow_rejection(rule, Some(subject.client_ip), details);
         }
         Ok(charges)
     }
@@ -158,6 +167,7 @@ impl<'c> RateLimitState<'c> {
         charges: &[Charge],
         plan: &ChargePlan,
         request: &Request<InboundBody>,
+        caller: Option<&Caller<'_>>,
     ) -> Decision {
         let (mut enforced, mut shadows) = (Charges::new(), Charges::new());
         // The charges for usage reports, which no limit caps.
@@ -193,7 +203,7 @@ impl<'c> RateLimitState<'c> {
             let now = wall_clock();
             self.reserve_costs(context, (&enforced, &metered), &decision, true, now);
             for charge in &shadows {
-                decision.created |= self.count_shadow_charge(context, charge, &metered, now);
+                decision.created |= self.count_shadow_charge(context, charge, &metered, caller, now);
             }
             if let Some(deferred) = deferred {
                 deferred.add_windows_to(&mut decision);
@@ -249,30 +259,36 @@ impl<'c> RateLimitState<'c> {
         !self.holds.is_empty() || self.deferred_charges.is_some()
     }
 
-    /// Counts the charge of a shadow rule. Returns whether that created this node's entry in a counter.
+    /// Counts the charge of a shadow rule. Returns whether the client's name must be recorded.
     fn count_shadow_charge(
         &mut self,
         context: &RequestContext<'c>,
         charge: &Charge,
         metered: &[Charge],
+        caller: Option<&Caller<'_>>,
         now: UnixMillis,
     ) -> bool {
         let shared = context.shared();
         let decision = shared.decider().count_shadow(*charge, &mut self.slots, now);
         let is_admitted = decision.outcome == Outcome::Admitted;
-        if !is_admitted {
-            self.record_shadow_denial(shared, charge.rule);
-        }
+        let is_first_denial =
+            !is_admitted && self.record_shadow_denial(shared, &decision, charge, context.details(caller));
         if is_admitted || find_same_rule_charge(metered, charge).is_some() {
             self.reserve_costs(context, (&[*charge], metered), &decision, false, now);
         }
-        decision.created
+        decision.created || is_first_denial
     }
 
-    /// Records that the shadow rule at index `rule` would have denied the request.
-    pub(crate) fn record_shadow_denial(&mut self, shared: &ProxyShared, rule: usize) {
-        self.shadow_denying_rules.push(rule);
-        shared.counters.record_shadow_denial(rule);
+    /// Records that a shadow rule would have denied `charge`. Returns whether the client's name must be recorded.
+    pub(crate) fn record_shadow_denial(
+        &mut self,
+        shared: &ProxyShared,
+        decision: &Decision,
+        charge: &Charge,
+        details: RequestDetails<'_>,
+    ) -> bool {
+        self.shadow_denying_rules.push(charge.rule);
+        shared.counters.record_shadow_denial(decision, charge, details)
     }
 
     /// Records the cost of `charge` for a request that authentication rejected with `status`.
@@ -303,6 +319,7 @@ impl<'c> RateLimitState<'c> {
         let request = DecidedRequest {
             decision,
             charges,
+            details: context.details(subject.caller.as_ref()),
             worker: context.connection.worker().index(),
             tracks_clients: plan.records_client_names(),
         };

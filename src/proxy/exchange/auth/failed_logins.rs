@@ -33,8 +33,8 @@ pub(crate) struct LoginAttempt<'c> {
     charges: Charges,
     decision: Decision,
     reservation: Reservation,
-    /// The reservation of each shadow rule, or the rule's index if it would have denied the request.
-    shadow_reservations: Vec<Result<Reservation, usize>>,
+    /// The reservation of each shadow rule, or its charge and decision if it would have denied the request.
+    shadow_reservations: Vec<Result<Reservation, Box<(Charge, Decision)>>>,
     deferred_charges: Option<Box<DeferredCharges>>,
 }
 
@@ -89,7 +89,9 @@ impl<'c> LoginAttempt<'c> {
             let decision = decider.count_shadow(*charge, &mut Slots::default(), now);
             let reservation = decider.hold(&[*charge], NOT_BILLED, &decision, now);
             let is_admitted = decision.outcome == Outcome::Admitted;
-            is_admitted.then_some(reservation).ok_or(charge.rule)
+            is_admitted
+                .then_some(reservation)
+                .ok_or_else(|| Box::new((*charge, decision)))
         };
         Ok(Some(Box::new(Self {
             destination,
@@ -146,7 +148,20 @@ impl<'c> LoginAttempt<'c> {
         for shadow in self.shadow_reservations {
             match shadow {
                 Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),
-                Err(rule) => limits.record_shadow_denial(shared, rule),
+                Err(denial) => {
+                    let (charge, decision) = *denial;
+                    if limits.record_shadow_denial(shared, &decision, &charge, routed.context.details(None)) {
+                        with_request_attrs(routed, self.destination, |subject| {
+                            self.destination.charge_plan.for_each_identity(
+                                &[charge],
+                                subject,
+                                |_, identity| {
+                                    shared.limiter().names().record(charge.key, identity);
+                                },
+                            );
+                        });
+                    }
+                }
             }
         }
         // The limits admitted the attempt, so this cannot fail.

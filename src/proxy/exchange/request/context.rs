@@ -10,6 +10,8 @@ use std::time::Instant;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use hyper::body::Body as _;
+use weir_auth::Caller;
+use weir_node::history::RequestDetails;
 
 use super::{forward_auth, validate};
 use crate::client_ip::{X_FORWARDED_FOR, client_ip, hop_addresses, sole_address_in_header};
@@ -99,6 +101,16 @@ impl<'c> RequestContext<'c> {
 
     pub(crate) fn shared(&self) -> &'c ProxyShared {
         &self.config.shared
+    }
+
+    /// Returns the attributes to remember if a limit denies this request of `caller`.
+    #[inline]
+    pub(crate) fn details<'a>(&'a self, caller: Option<&Caller<'a>>) -> RequestDetails<'a> {
+        RequestDetails {
+            id: self.request_id.as_bytes(),
+            consumer: caller.map(|caller| caller.consumer.name.as_str()),
+            adds_no_demand: false,
+        }
     }
 
     /// Validates the request, and records its host.
