@@ -193,6 +193,8 @@ pub trait ClientAdmin: Send + Sync {
     /// # Errors
     /// [`AdminError::Unavailable`] if they cannot be saved.
     async fn save_overrides(&self) -> Result<(), AdminError>;
+    /// Returns this node's own reply to `question`.
+    async fn query_self(&self, question: SurveyQuery) -> PeerReply;
     /// Returns the numbers of requests that this node has admitted and denied.
     async fn request_counts(&self) -> NodeTraffic;
     /// Sends `question` to all live peers and returns their replies, with `None` for a peer that did not reply.

@@ -20,6 +20,8 @@ use super::response::{AdminResponse, ApiError, ApiResult, error_response, json_r
 use crate::audit;
 use crate::limits::client_overrides::{self, ClientChange, apply_client_change, lift_ban};
 use crate::limits::counter_rows::CounterTableScanner;
+use crate::limits::history::query::HistoryParams;
+use crate::limits::history::{denials, peaks};
 use crate::limits::peer_state::{Survey, request_counts_by_node};
 use crate::limits::preview::preview;
 use crate::limits::ranking::{money_rule_names, rank_most_used_limits};
@@ -27,7 +29,7 @@ use crate::limits::usage_report::ReportCache;
 use crate::limits::{bans, client_lookup};
 use crate::metrics::scrape::{CONTENT_TYPE, ScrapeEncoder, encode_text};
 use crate::node::{AdminError, LimitsChange, Node, require_client_admin};
-use crate::views::{ReadinessView, UnbanView, UnitsView};
+use crate::views::{ClientWithDenials, ReadinessView, UnbanView, UnitsView};
 
 /// Handles the admin API requests for a [`Node`].
 pub(crate) struct Api {
@@ -87,18 +89,35 @@ impl Api {
         Ok(ok(&ranking.await))
     }
 
-    /// Returns the state of all limits of the client in the `name` parameter.
+    /// Returns the state of all limits of the client in the `name` parameter, and its recent denials.
     pub(super) async fn client_report(&self, call: EndpointCall) -> ApiResult {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
-            (Some((name, client)), None) if name == "name" && !client.is_empty() => Ok(ok(
-                &client_lookup::report(&self.node, &self.counter_scanner, &client).await,
-            )),
+            (Some((name, client)), None) if name == "name" && !client.is_empty() => {
+                let params = HistoryParams {
+                    client: Some(client.to_string()),
+                    ..HistoryParams::default()
+                };
+                let report = client_lookup::report(&self.node, &self.counter_scanner, &client);
+                let (report, denials) = tokio::join!(report, denials::list(&self.node, &params));
+                Ok(ok(&ClientWithDenials {
+                    report,
+                    denials: denials.ok(),
+                }))
+            }
             _ => Err(ApiError(
                 StatusCode::BAD_REQUEST,
                 "expected exactly one `name` parameter, for example `/v1/clients?name=203.0.113.7`".into(),
             )),
         }
+    }
+
+    pub(super) async fn list_denials(&self, call: EndpointCall) -> ApiResult {
+        Ok(ok(&denials::get(&self.node, &call.query).await?))
+    }
+
+    pub(super) async fn list_peaks(&self, call: EndpointCall) -> ApiResult {
+        Ok(ok(&peaks::get(&self.node, &call.query).await?))
     }
 
     pub(super) async fn mode(&self, call: EndpointCall) -> ApiResult {

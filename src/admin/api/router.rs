@@ -19,7 +19,7 @@ use super::response::{
 use Handler::{Async, Immediate};
 
 /// The path, the allowed methods and the handler of each endpoint.
-pub(super) static ENDPOINTS: [Endpoint; 25] = [
+pub(super) static ENDPOINTS: [Endpoint; 27] = [
     read_endpoint("/", |_| status_page_response()),
     read_endpoint("/livez", |_| ok(&serde_json::json!({"alive": true}))),
     read_endpoint("/readyz", |api| api.readiness(api.node.missing().is_empty())),
@@ -52,6 +52,8 @@ pub(super) static ENDPOINTS: [Endpoint; 25] = [
         Box::pin(api.preview(call))
     }),
     async_read_endpoint("/v1/clients", |api, call| Box::pin(api.client_report(call))),
+    async_read_endpoint("/v1/denials", |api, call| Box::pin(api.list_denials(call))),
+    async_read_endpoint("/v1/peaks", |api, call| Box::pin(api.list_peaks(call))),
     async_read_endpoint("/v1/config", |api, _| Box::pin(api.get_config())),
     read_endpoint("/v1/audit", Api::get_over_admission_audit),
     async_endpoint("/v1/mode", "GET, HEAD, PUT", |api, call| Box::pin(api.mode(call))),

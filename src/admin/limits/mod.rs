@@ -10,6 +10,7 @@
 //! The endpoints:
 //!
 //! - `ranking`, `client_lookup`, `bans`: the most used limits, one client's limits, and the active bans.
+//! - `history`: recent denials and peaks.
 //! - `preview`, `client_overrides`: the dry run of a change, and changes for single clients.
 //! - `usage_report`, `usage_rows`: the pages of a usage report, and its rows.
 
@@ -18,6 +19,7 @@ pub(crate) mod client_lookup;
 pub(crate) mod client_overrides;
 pub(crate) mod counter_rows;
 mod family;
+pub(crate) mod history;
 mod occupancy;
 pub(crate) mod peer_state;
 pub(crate) mod preview;

@@ -89,11 +89,11 @@ pub struct PreviewView {
 pub struct PreviewWindowView {
     /// The limit, such as `5/minute`.
     pub window: String,
-    /// The number of clients currently counted in this window; 0 for a period that the rule does not have yet.
+    /// The number of clients with usage or a recent peak; 0 for a period that the rule does not have yet.
     pub clients: u64,
     /// The number of counted clients that are currently denied.
     pub denied: u64,
-    /// The number of counted clients that would be denied after the change.
+    /// The number of clients that are known to have exceeded this limit recently, or to have used it up now.
     pub would_be_denied: u64,
 }
 

@@ -5,10 +5,12 @@
 //! - `limits`: rules, counters, changes and the audit.
 //! - `clients`: rankings, lookups, overrides, usage reports and traffic.
 //! - `bans`: active bans.
+//! - `history`: denials, peaks and dry runs.
 
 mod bans;
 mod clients;
 mod cluster;
+mod history;
 mod limits;
 mod status;
 
@@ -21,6 +23,10 @@ pub use clients::{
 };
 pub use cluster::{
     DnsNameView, ForgetView, HandoffView, MemberView, ModeView, PeersView, RosterView, SelfView, ShareView,
+};
+pub use history::{
+    Accuracy, ClientWithDenials, DenialView, DenialsView, DryRunLimit, DryRunView, LimitPeaks, PeakView,
+    PeaksView,
 };
 pub use limits::{
     AuditView, ChangeView, ClientWindowView, ExcessView, LimitView, LimitsView, PreviewView,

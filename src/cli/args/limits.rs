@@ -43,6 +43,23 @@ pub struct ClientArgs {
     pub key: Option<String>,
 }
 
+/// The extent of a list of denials or peaks.
+#[derive(Clone, Debug, Args)]
+pub struct HistoryArgs {
+    /// How far to look back, at most 24h.
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_history_duration)]
+    pub since: Duration,
+    /// Number of entries to show, 1 to 1000.
+    #[arg(long, short = 'n', value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub count: u16,
+}
+
+fn parse_history_duration(text: &str) -> Result<Duration, &'static str> {
+    let duration = humantime::parse_duration(text).ok();
+    let duration = duration.filter(|it| (1..=86_400).contains(&it.as_secs()));
+    duration.ok_or("expected a duration from 1s to 24h, such as `10m`")
+}
+
 /// Flags of `weir usage`.
 #[derive(Clone, Debug, Args)]
 pub struct UsageArgs {
@@ -102,6 +119,28 @@ pub enum LimitsCommand {
         /// Client to look up: an IP address, a consumer, a group, or the value of a header or claim.
         client: String,
     },
+    /// List the recent denials on all nodes, including those that shadow rules would have made.
+    Denials {
+        /// Only this client, as for `show`. A consumer's name also finds its denials under other keys.
+        client: Option<String>,
+        /// Only this rule and its plans.
+        #[arg(long, value_name = "RULE")]
+        rule: Option<String>,
+        /// Explain the denial of one request, by the `request_id` of its response.
+        #[arg(long, value_name = "ID")]
+        request: Option<String>,
+        /// The time and the number of entries.
+        #[command(flatten)]
+        range: HistoryArgs,
+    },
+    /// List the busiest clients of a rule with their highest demand in one window, admitted or not.
+    Peaks {
+        /// Name of the rule or plan.
+        rule: String,
+        /// The time and the number of clients.
+        #[command(flatten)]
+        range: HistoryArgs,
+    },
     /// Make a runtime change to a rule, or set a client limit, on all nodes.
     ///
     /// The change survives reloads and lasts until `unset`, as long as at least one node keeps running. Put
@@ -123,7 +162,7 @@ pub enum LimitsCommand {
         /// Revert the change after this duration, such as `2h` (at most 30 days, or 366 with --client).
         #[arg(long = "for", value_name = "DURATION", value_parser = humantime::parse_duration)]
         lasting: Option<Duration>,
-        /// Report how many clients would be rate limited, without applying the change.
+        /// Report how many clients of the last day would be rate limited, without applying the change.
         #[arg(long, conflicts_with_all = ["client", "key"])]
         dry_run: bool,
     },

@@ -24,6 +24,6 @@ pub use self::commands::{
     KeygenCommand, KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs,
 };
 pub(crate) use self::help::command_with_help;
-pub use self::limits::{ClientArgs, LimitsArgs, LimitsCommand, UsageArgs, UsageFormat};
+pub use self::limits::{ClientArgs, HistoryArgs, LimitsArgs, LimitsCommand, UsageArgs, UsageFormat};
 pub use self::ratelimit::RatelimitArgs;
 pub use self::run::RunArgs;

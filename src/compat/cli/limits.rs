@@ -74,6 +74,8 @@ macro_rules! limits_command {
                     $(current::LimitsCommand::$variant $({ $($field,)* $($added: _)? })? => Ok(Self::$variant $({ $($field: $field.convert()),* })?),)*
                     current::LimitsCommand::Ban { .. } => Err(unsupported_error("weir limits ban")),
                     current::LimitsCommand::Clients { .. } => Err(unsupported_error("weir limits clients")),
+                    current::LimitsCommand::Denials { .. } => Err(unsupported_error("weir limits denials")),
+                    current::LimitsCommand::Peaks { .. } => Err(unsupported_error("weir limits peaks")),
                     current::LimitsCommand::Bans { .. } => Err(unsupported_error("weir limits bans")),
                     current::LimitsCommand::Unban { .. } => Err(unsupported_error("weir limits unban")),
                 }

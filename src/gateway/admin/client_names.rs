@@ -43,9 +43,7 @@ pub(crate) fn for_each_identity(
     let texts: Vec<_> = parts
         .iter()
         .zip(texts)
-        .map(|(part, text)| {
-config.normalize_key_value(part, text)
-        })
+        .map(|(part, text)| config.normalize_key_value(part, text))
         .collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {

@@ -81,6 +81,10 @@ impl ClientAdmin for NodeParts {
         self.cluster.save_client_overrides().await.map_err(save_error)
     }
 
+    async fn query_self(&self, question: SurveyQuery) -> PeerReply {
+        self.monitor.answer_survey(question).await
+    }
+
     async fn request_counts(&self) -> NodeTraffic {
         let reply = self.monitor.answer_survey(SurveyQuery::default()).await;
         NodeTraffic {

@@ -128,7 +128,10 @@ fn a_bucket_and_a_billing_period_are_shown_previewed_changed_and_reset() {
     );
 
     let dry_run = |rule, limit| limits(&node, &["set", rule, limit, "--dry-run"]);
-    assert_has(&dry_run("r", "1/day burst 9"), &["\n1/day burst 9 1 1 0\n"]);
+    assert_has(
+        &dry_run("r", "1/day burst 9"),
+        &["\n1/day burst 9 1 1 unknown current usage\n"],
+    );
     assert_has(&dry_run("r", "1/hour burst 9"), &["not counted yet"]);
     assert_has(
         &dry_run("r", "5/day"),
@@ -136,7 +139,7 @@ fn a_bucket_and_a_billing_period_are_shown_previewed_changed_and_reset() {
     );
     assert_has(
         &dry_run("bill", "2/month-from-15@Europe/Berlin"),
-        &["Berlin 1 0 1\n"],
+        &["Berlin 1 0 1 peaks since "],
     );
 
     assert_eq!(
@@ -183,7 +186,10 @@ fn slots_and_queued_requests_are_shown_and_measured() {
     );
     assert_has(
         &limits(&node, &["set", "r", "2 concurrent", "--dry-run"]),
-        &["\n2 concurrent 1 1 0\n", "\nqueue 4 for 5m 1 0 0\n"],
+        &[
+            "\n2 concurrent 1 1 unknown current usage\n",
+            "\nqueue 4 for 5m 1 0 unknown current usage\n",
+        ],
     );
     drop(release);
     for request in requests {
@@ -272,4 +278,32 @@ fn connections_that_are_closed_for_memory_are_reported() {
     };
     let _open: Vec<_> = (0..600).map(connect).collect();
     wait_for(findings, &["\"memory-pressure\""]);
+}
+
+#[test]
+fn a_dry_run_counts_shadowed_demand_and_says_what_it_cannot_know() {
+    let rules = "{name: trial, windows: 2/year, shadow: true}, \
+                 {name: slide, windows: 100/year, algorithm: sliding}";
+    let routes = "routes: [{name: all, respond: {body: ok}}]";
+    let node = start_with(rules, routes, ([127, 0, 0, 1], 1).into(), None);
+    let dry_run = |rule, limit| limits(&node, &["set", rule, limit, "--dry-run"]);
+    assert_has(&dry_run("trial", "5/year"), &["\n5/year 0 0 unknown "]);
+    assert_eq!([(); 6].map(|()| status(&node)), ["200"; 6]);
+    assert_has(&dry_run("trial", "5/year"), &["\n5/year 1 1 1 peaks since "]);
+    assert_has(&dry_run("trial", "6/year"), &["\n6/year 1 1 0 "]);
+    assert_has(&dry_run("slide", "11/year"), &["\n11/year 1 0 unknown "]);
+    assert_has(&dry_run("slide", "12/year"), &["\n12/year 1 0 0 "]);
+    let denial = " 127.0.0.1 - trial 2/year limit 4 (shadow)\n";
+    for (command, expected) in [
+        ("peaks trial", "\n127.0.0.1 6 300 % "),
+        ("denials", denial),
+        ("show 127.0.0.1", denial),
+        ("denials 127.0.0.2", "No denials are recorded since "),
+        ("denials --rule slide", "No denials are recorded since "),
+        ("denials --request x", "No denial of this request"),
+        ("denials --rule tria", "rule `tria` not found"),
+        ("peaks trial --since 25h", "from 1s to 24h"),
+    ] {
+        assert_has(&limits(&node, &Vec::from_iter(command.split(' '))), &[expected]);
+    }
 }

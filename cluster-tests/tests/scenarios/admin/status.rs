@@ -104,7 +104,11 @@ async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
 
     let tried = weir_stdout(&cluster.nodes[0], "limits set default 4/year --dry-run").await;
     let row = tried.lines().last().expect("a row").split_whitespace();
-    assert_eq!(row.collect::<Vec<_>>(), ["4/year", "1", "1", "0"], "{tried}");
+    assert_eq!(
+        row.take(4).collect::<Vec<_>>(),
+        ["4/year", "1", "1", "0"],
+        "{tried}"
+    );
     let tried = weir_stdout(&cluster.nodes[0], "limits set default 4/hour --dry-run").await;
     assert!(
         tried.contains("not counted yet") && tried.contains("3/year would be removed"),

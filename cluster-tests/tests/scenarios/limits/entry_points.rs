@@ -10,7 +10,7 @@ use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::host::clock;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use futures_util::future::join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The configuration under test. Each rule applies to a route with the same name. The API key of `ann` is `secret`.
 const CONFIG: &str = "
@@ -144,6 +144,7 @@ async fn send_via_entry_point(
             (node[2], format!("v1/check?name=n&limit=10/year&{facts}"), token)
         }
     };
+    let headers = format!("{headers}x-request-id: id-{client}\r\n");
     let mut connection = RawConnection::open(address).await.expect("the node listens");
     connection
         .get(&target, client, &headers)
@@ -312,4 +313,92 @@ async fn usage_is_reported_without_a_hold_and_from_each_entry_point() {
         is_found.then_some(()).ok_or(format!("{output:?}"))
     })
     .await;
+}
+
+#[tokio::test]
+async fn denials_and_peaks_of_all_entry_points_are_found_from_another_node() {
+    let (cluster, nodes) = start_cluster("").await;
+    let get = async |path: String| cluster.nodes[1].fetch_admin_json(&path).await.expect("an answer");
+    // Each case has a rule, a network, the denials of four requests, and their demand.
+    let cases = [
+        (
+            "lists",
+            "10.2",
+            json!([["lists", null, "deny-list", false, 4]]),
+            None,
+        ),
+        (
+            "lists",
+            "10.3",
+            json!([["lists/office", "3/year", "limit", false, 1]]),
+            Some(4),
+        ),
+        ("lists", "10.4", json!([]), None),
+        ("lists", "10.5", json!([["*", null, "deny-list", false, 4]]), None),
+        (
+            "cost",
+            "10.0",
+            json!([["cost", "3/year", "limit", false, 3]]),
+            Some(8),
+        ),
+        (
+            "bucket",
+            "10.0",
+            json!([["bucket", "1/hour burst 2", "limit", false, 2]]),
+            None,
+        ),
+        (
+            "shadow",
+            "10.0",
+            json!([["shadow", "1/year", "limit", true, 3]]),
+            Some(4),
+        ),
+        (
+            "shadow",
+            "10.2",
+            json!([["shadow", null, "rejected", true, 4]]),
+            None,
+        ),
+        (
+            "deny",
+            "10.0",
+            json!([["deny", null, "unidentified", false, 4]]),
+            None,
+        ),
+    ];
+    for entry in [
+        EntryPoint::Gateway,
+        EntryPoint::ForwardAuth,
+        EntryPoint::HttpCheckApi,
+    ] {
+        for (rule, network, expected, demand) in &cases {
+            let client = next_client_ip(network);
+            for _ in 0..4 {
+                send_via_entry_point(entry, &nodes[0], rule, &client).await;
+            }
+            for filter in ["client=", "request=id-"] {
+                let view = get(format!("/v1/denials?{filter}{client}")).await;
+                let rows = view["denials"].as_array().expect("a list").iter();
+                let rows = rows
+                    .map(|it| json!(["rule", "limit", "reason", "shadow", "count"].map(|name| &it[name])));
+                assert_eq!(
+                    Value::from_iter(rows),
+                    *expected,
+                    "{entry:?}, {filter}{client}: {view}"
+                );
+            }
+            if let Some(demand) = demand {
+                let view = get(format!(
+                    "/v1/peaks?rule={}",
+                    expected[0][0].as_str().expect("a rule")
+                ))
+                .await;
+                let mut peaks = view["limits"][0]["clients"].as_array().expect("a list").iter();
+                let peak = peaks
+                    .find(|it| it["name"] == client)
+                    .map(|it| json!([it["demand"], it["exact"]]));
+                assert_eq!(peak, Some(json!([demand, true])), "{entry:?}, {client}: {view}");
+            }
+        }
+    }
 }

@@ -2,7 +2,8 @@
 
 use http::Method;
 use weir_admin::views::{
-    ClientReport, LimitsView, OverrideRequest, PreviewView, ResetRequest, ResetView, RuleView, WindowsRequest,
+    ClientWithDenials, DryRunView, LimitsView, OverrideRequest, ResetRequest, ResetView, RuleView,
+    WindowsRequest,
 };
 use weir_client::admin::unsupported;
 
@@ -11,7 +12,7 @@ use crate::commands::limits::format::{print_change_outcome, print_text_or_json, 
 use crate::commands::limits::lookup::format_client;
 use crate::commands::limits::rules::{change, format_preview, format_reset, format_rules};
 use crate::commands::limits::units::RuleUnits;
-use crate::commands::limits::{bans, client_overrides, top};
+use crate::commands::limits::{bans, client_overrides, history, top};
 use crate::output::print_err;
 use crate::terminal;
 
@@ -38,10 +39,37 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         }
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
-            let found: Option<ClientReport> =
+            let found: Option<ClientWithDenials> =
                 node.get_if_supported(&format!("/v1/clients?name={name}")).await?;
             let found = found.ok_or_else(|| unsupported("client lookup"))?;
-            print_text_or_json(args, &found, || format_client(&found, units))
+            print_text_or_json(args, &found, || {
+                let usage = format_client(&found.report, units);
+                match found.denials.as_ref().filter(|it| it.total > 0) {
+                    Some(denials) => format!("{usage}\n{}", history::format_denials(denials, units)),
+                    None => usage,
+                }
+            })
+        }
+        LimitsCommand::Denials {
+            client,
+            rule,
+            request,
+            range,
+        } => {
+            let filters = [
+                ("client", client.as_ref()),
+                ("rule", rule.as_ref()),
+                ("request", request.as_ref()),
+            ];
+            let view = history::fetch(&mut node, "denials", &filters, &range).await?;
+            print_text_or_json(args, &view, || match request {
+                Some(_) => history::format_request(&view, units),
+                None => history::format_denials(&view, units),
+            })
+        }
+        LimitsCommand::Peaks { rule, range } => {
+            let view = history::fetch(&mut node, "peaks", &[("rule", Some(&rule))], &range).await?;
+            print_text_or_json(args, &view, || history::format_peaks(&view, units))
         }
         LimitsCommand::Set {
             rule,
@@ -65,7 +93,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             let request = WindowsRequest { windows, seconds };
             if dry_run {
                 let path = format!("{}/preview", rule_path(&rule));
-                let preview: PreviewView = node.call(method, &path, Some(request)).await?;
+                let preview: DryRunView = node.call(method, &path, Some(request)).await?;
                 return print_text_or_json(args, &preview, || format_preview(&preview, units));
             }
             // Ignore errors here: the change request reports an unknown rule in more detail.

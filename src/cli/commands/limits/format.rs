@@ -1,8 +1,11 @@
 //! The output, amounts and request paths that the subcommands of `weir limits` share.
 
+use std::fmt::Display;
+
 use comfy_table::Table;
 use serde::Serialize;
 use weir_admin::views::LimitView;
+use weir_core::text::sanitize;
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::RuleUnits;
@@ -88,4 +91,22 @@ pub(super) fn truncated_table(table: &Table, shown: usize, total: u64, noun: &st
         true => format!("{text}\nShowing {shown} of {total} {noun}; see --count.\n"),
         false => text,
     }
+}
+
+/// Formats a `number` that is either exact or a lower bound.
+pub(super) fn lower_bound(number: impl Display, is_exact: bool) -> String {
+    format!("{}{number}", if is_exact { "" } else { "at least " })
+}
+
+/// Removes the fraction of a second from a UTC time in RFC 3339.
+pub(super) fn whole_seconds(time: &str) -> String {
+    format!("{}Z", sanitize(time.split(['.', 'Z']).next().unwrap_or(time)))
+}
+
+/// Returns one line for each of `notes`.
+pub(super) fn format_notes(notes: &[String]) -> String {
+    notes
+        .iter()
+        .map(|note| sanitize(note).into_owned() + "\n")
+        .collect()
 }

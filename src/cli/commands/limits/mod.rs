@@ -3,6 +3,7 @@
 //! - `command`: dispatches the subcommands.
 //! - `rules`: `list`, `set`, `unset` and the output of `reset`.
 //! - `lookup`, `top`: `show` and `top`.
+//! - `history`: `denials` and `peaks`.
 //! - `client_overrides`, `bans`: runtime limits and bans of single clients.
 //! - `peers`: queries the other nodes.
 //! - `format`, `units`: shared output, in hits or in dollars.
@@ -11,6 +12,7 @@ mod bans;
 mod client_overrides;
 mod command;
 mod format;
+mod history;
 mod lookup;
 mod peers;
 mod rules;

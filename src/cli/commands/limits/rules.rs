@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use http::Method;
-use weir_admin::views::{PreviewView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest};
+use weir_admin::views::{
+    Accuracy, DryRunView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest,
+};
 use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
 use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 use crate::args::LimitsArgs;
-use crate::commands::limits::format::{format_amount, print_text_or_json, rule_path};
+use crate::commands::limits::format::{
+    format_amount, format_notes, lower_bound, print_text_or_json, rule_path, whole_seconds,
+};
 use crate::commands::limits::units::RuleUnits;
 use crate::terminal::{table_text, table_with_header};
 
@@ -121,36 +125,49 @@ fn format_source(rule: &RuleView, units: &RuleUnits) -> String {
     parts.join("; ")
 }
 
-pub(super) fn format_preview(preview: &PreviewView, units: &RuleUnits) -> String {
+pub(super) fn format_preview(preview: &DryRunView, units: &RuleUnits) -> String {
     let in_unit = |limit: String| units.format_limits(&preview.rule, &[limit]);
     let mut out = format!(
         "{}: dry run, the limit is still {}. Effect of the change:\n",
         sanitize(&preview.rule),
         units.format_limits(&preview.rule, &preview.windows)
     );
-    let mut table = table_with_header(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
+    let mut table = table_with_header(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER", "BASED ON"]);
     let current = preview.windows.iter().filter_map(|text| text.parse().ok());
     let current: Vec<WindowLimit> = current.collect();
     let mut dropped = current.clone();
-    for window in &preview.changed {
-        let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
+    for changed in &preview.changed {
+        let window = &changed.counts;
+        let is_exact = changed.accuracy == Accuracy::Exact;
+        let counts = [
+            lower_bound(window.clients, changed.has_all_clients || changed.since.is_none()),
+            window.denied.to_string(),
+            match window.would_be_denied {
+                0 if !is_exact => "unknown".to_owned(),
+                count => lower_bound(count, is_exact),
+            },
+            match &changed.since {
+                Some(since) => format!("peaks since {}", whole_seconds(since)),
+                None => "current usage".to_owned(),
+            },
+        ];
         let limit = window.window.parse::<WindowLimit>().ok();
         dropped.retain(|current| limit.is_none_or(|limit| !current.replaces(limit)));
         let cells = match limit {
-            Some(limit) if matches!(limit.kind(), LimitKind::Ban { .. }) => ["-"; 3],
+            Some(limit) if matches!(limit.kind(), LimitKind::Ban { .. }) => ["-"; 4],
             Some(limit) if current.iter().any(|current| keeps_usage(*current, limit)) => {
                 counts.each_ref().map(String::as_str)
             }
-            _ => ["not counted yet", "-", "unknown"],
+            _ => ["not counted yet", "-", "unknown", "-"],
         };
-        table.add_row([&*in_unit(window.window.clone()), cells[0], cells[1], cells[2]]);
+        table.add_row([&*in_unit(window.window.clone())].into_iter().chain(cells));
     }
     out.push_str(&table_text(&table));
     for dropped in dropped {
         let dropped = in_unit(dropped.to_string());
         out += &format!("{dropped} would be removed; use --keep to retain it.\n");
     }
-    out
+    out + &format_notes(&preview.notes)
 }
 
 /// Returns whether the changed limit keeps the usage counted under the current one. A bucket with another period starts full.

@@ -1,0 +1,150 @@
+//! Lists the recent denials of the cluster.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use weir_core::clients::{SurveyExtension, SurveyQuery, hash_search_term};
+use weir_core::{IpPrefixes, KeyHash, UnixMillis};
+use weir_node::RuleCounters;
+use weir_node::history::{ClusterDenial, DenialQuery, DenialsReply, HistoryQuery, merge_denials};
+
+use super::query::{HistoryParams, Replies, ask_all_nodes, missing_nodes_note};
+use crate::limits::family::RuleFamily;
+use crate::node::require_client_admin;
+use crate::views::{DenialView, DenialsView, rfc3339};
+use crate::{AdminError, Node};
+
+/// Handles `GET /v1/denials`.
+pub(crate) async fn get(node: &Arc<dyn Node>, query: &str) -> Result<DenialsView, AdminError> {
+    let params = HistoryParams::parse(query, &["client", "rule", "request", "seconds", "limit"])?;
+    let view = list(node, &params).await?;
+    // The denials of a removed rule are still listed.
+    if let Some(rule) = params
+        .rule
+        .filter(|it| view.total == 0 && it != RuleCounters::ALL_RULES_LABEL)
+        && !node.limiter().clients().limit_names().contains(&rule)
+    {
+        RuleFamily::find(&node.limiter().rules(), &rule)?;
+    }
+    Ok(view)
+}
+
+/// Returns the denials that `params` select.
+pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result<DenialsView, AdminError> {
+    let query = DenialQuery {
+        since: node.now().minus(params.duration).0,
+        rule: params.rule.clone(),
+        client_keys: match &params.client {
+            Some(client) => Some(client_keys(Arc::clone(node), client.clone()).await),
+            None => None,
+        },
+        request_id: params.request.clone(),
+    };
+    let terms = params.client.as_deref().map(search_terms).unwrap_or_default();
+    let question = HistoryQuery::Denials(query.clone());
+    let replies = ask_all_nodes(&**node, &question, terms, SurveyExtension::value::<DenialsReply>).await?;
+    let since = replies
+        .answers
+        .iter()
+        .map(|(_, it)| it.since)
+        .fold(query.since, u64::max);
+    let mut notes = completeness_notes(&replies, &query);
+    let lacks_names = !require_client_admin(&**node)?.missing_name_warnings().is_empty();
+    if lacks_names {
+        notes.push(
+            "Without a gossip key, other nodes neither send nor search the names of clients and consumers."
+                .to_owned(),
+        );
+    }
+    let mut denials = merge_denials(&replies.answers);
+    let total = denials.len() as u64;
+    denials.truncate(params.rows_max);
+    denials.sort_by_key(|it| Reverse(it.record.last_at));
+    for ClusterDenial { record, .. } in &mut denials {
+        let cause = &record.cause;
+        let is_found_by_key = query
+            .client_keys
+            .as_ref()
+            .is_none_or(|keys| cause.key.is_some_and(|it| keys.contains(&it)));
+        let needs_names = !is_found_by_key || cause.consumer.is_some() || cause.address.is_some();
+        record.is_exact &=
+            replies.missing.is_empty() && record.first_at >= since && !(lacks_names && needs_names);
+        record.is_exact |= query.request_id.is_some();
+    }
+    Ok(DenialsView {
+        since: rfc3339(UnixMillis(since)),
+        denials: denials.into_iter().map(denial_view).collect(),
+        total,
+        missing: replies.missing.into_iter().collect(),
+        notes,
+    })
+}
+
+/// Returns the keys of the client `name` under all rules. Uses a blocking thread, because it can search all consumers.
+async fn client_keys(node: Arc<dyn Node>, name: String) -> Vec<u128> {
+    let keys = tokio::task::spawn_blocking(move || {
+        let admin = node.client_admin()?;
+        let rules = node.limiter().rules();
+        let keys: BTreeSet<_> = rules
+            .iter()
+            .flat_map(|(_, rule)| admin.candidate_keys(rule, &name))
+            .collect();
+        Some(keys.iter().take(SurveyQuery::KEYS_MAX).map(|key| key.0).collect())
+    });
+    keys.await.ok().flatten().unwrap_or_default()
+}
+
+/// Returns the hashes of the spellings of `name` in recorded names.
+fn search_terms(name: &str) -> Vec<u128> {
+    let mut spellings = vec![name.to_owned(), format!("consumer {name}")];
+    if let Ok(address) = name.parse::<IpAddr>() {
+        spellings.extend([
+            address.to_string(),
+            IpPrefixes::default().identity(address).to_string(),
+        ]);
+    }
+    spellings.iter().map(|it| hash_search_term(it)).collect()
+}
+
+fn completeness_notes(replies: &Replies<DenialsReply>, query: &DenialQuery) -> Vec<String> {
+    let mut notes = Vec::from_iter(missing_nodes_note(&replies.missing));
+    let mut dropped = BTreeMap::new();
+    for (rule, until) in replies.answers.iter().flat_map(|(_, it)| &it.dropped_until) {
+        let latest = dropped.entry(rule).or_insert(*until);
+        *latest = (*latest).max(*until);
+    }
+    for (rule, until) in dropped.into_iter().filter(|(rule, _)| query.selects_rule(rule)) {
+        let until = rfc3339(UnixMillis(until / 1_000 * 1_000));
+        notes.push(format!(
+            "Rule \"{rule}\" denied too many clients to keep all of them, last at {until}."
+        ));
+    }
+    if replies
+        .answers
+        .iter()
+        .any(|(_, it)| !it.truncated_rules.is_empty())
+    {
+        notes.push("The nodes have further entries: select a client, a rule or a shorter time.".to_owned());
+    }
+    notes
+}
+
+fn denial_view(ClusterDenial { record, nodes }: ClusterDenial) -> DenialView {
+    let cause = record.cause;
+    DenialView {
+        rule: cause.rule,
+        name: record.name.or(cause.address),
+        key: cause.key.map(|key| KeyHash(key).to_string()),
+        consumer: cause.consumer,
+        limit: cause.limit,
+        reason: cause.reason,
+        shadow: cause.is_shadow,
+        count: record.count,
+        exact: record.is_exact,
+        first: rfc3339(UnixMillis(record.first_at)),
+        last: rfc3339(UnixMillis(record.last_at)),
+        nodes: nodes.into_iter().collect(),
+    }
+}

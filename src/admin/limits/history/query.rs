@@ -1,0 +1,116 @@
+//! Parses the parameters of `/v1/denials` and `/v1/peaks`, and asks all nodes for their history.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use weir_core::clients::{SurveyExtension, SurveyQuery};
+use weir_node::history::{HistoryQuery, RETENTION};
+
+use crate::node::require_client_admin;
+use crate::views::NodeState;
+use crate::{AdminError, Node};
+
+/// The longest value of a parameter. Some are sent to every peer.
+const VALUE_BYTES_MAX: usize = 4_096;
+const ROWS_DEFAULT: usize = 20;
+const ROWS_MAX: u64 = 1_000;
+
+/// The parameters of a request.
+pub(crate) struct HistoryParams {
+    pub(crate) rule: Option<String>,
+    pub(crate) client: Option<String>,
+    pub(crate) request: Option<String>,
+    pub(crate) duration: Duration,
+    pub(crate) rows_max: usize,
+}
+
+/// The replies of all nodes that answered, by node ID.
+pub(super) struct Replies<T> {
+    pub(super) answers: Vec<(String, T)>,
+    pub(super) missing: BTreeSet<String>,
+}
+
+impl Default for HistoryParams {
+    fn default() -> Self {
+        Self {
+            rule: None,
+            client: None,
+            request: None,
+            duration: RETENTION,
+            rows_max: ROWS_DEFAULT,
+        }
+    }
+}
+
+impl HistoryParams {
+    /// Parses a `query` that may have the `allowed` parameters.
+    pub(super) fn parse(query: &str, allowed: &[&str]) -> Result<Self, AdminError> {
+        let mut params = Self::default();
+        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+            let number = |max: u64| {
+                let number = value.parse::<u64>().ok().filter(|it| (1..=max).contains(it));
+                number.ok_or_else(|| AdminError::Invalid(format!("`{name}` must be between 1 and {max}")))
+            };
+            let text = || match value.len() {
+                1..=VALUE_BYTES_MAX => Ok(Some(value.to_string())),
+                _ => Err(AdminError::Invalid(format!(
+                    "`{name}` must have 1 to {VALUE_BYTES_MAX} bytes"
+                ))),
+            };
+            match allowed.iter().copied().find(|it| *it == name) {
+                Some("rule") => params.rule = text()?,
+                Some("client") => params.client = text()?,
+                Some("request") => params.request = text()?,
+                Some("seconds") => params.duration = Duration::from_secs(number(RETENTION.as_secs())?),
+                Some("limit") => params.rows_max = number(ROWS_MAX)? as usize,
+                _ => {
+                    let allowed = allowed.join("`, `");
+                    let message = format!("unknown parameter `{name}`: supported parameters are `{allowed}`");
+                    return Err(AdminError::Invalid(message));
+                }
+            }
+        }
+        Ok(params)
+    }
+}
+
+/// Sends `query` to this node and its peers, and reads their replies with `decode`.
+pub(super) async fn ask_all_nodes<T>(
+    node: &dyn Node,
+    query: &HistoryQuery,
+    search_term_hashes: Vec<u128>,
+    decode: fn(&SurveyExtension) -> Option<T>,
+) -> Result<Replies<T>, AdminError> {
+    let admin = require_client_admin(node)?;
+    let question = SurveyQuery {
+        search_term_hashes,
+        extension: SurveyExtension::new(query),
+        ..SurveyQuery::default()
+    };
+    let (local, peers) = tokio::join!(admin.query_self(question.clone()), admin.query_peers(question));
+    let members = node.peers();
+    let unasked = members.peers.into_iter().filter(|it| it.state != NodeState::Live);
+    let mut replies = Replies {
+        answers: Vec::new(),
+        missing: unasked.map(|it| it.node_id).collect(),
+    };
+    let peers = peers
+        .into_iter()
+        .map(|(replica, reply)| (replica.node.to_string(), reply));
+    for (id, reply) in peers.chain([(members.this.node.node_id, Some(local))]) {
+        if let Some(answer) = reply.and_then(|it| decode(&it.extension)) {
+            replies.missing.remove(&id);
+            replies.answers.push((id, answer));
+        } else {
+            replies.missing.insert(id);
+        }
+    }
+    Ok(replies)
+}
+
+/// Returns the note about `missing` nodes, if there are any.
+pub(super) fn missing_nodes_note(missing: &BTreeSet<String>) -> Option<String> {
+    let nodes = Vec::from_iter(missing.iter().map(String::as_str)).join(", ");
+    (!missing.is_empty())
+        .then(|| format!("No records from {nodes}: stopped, unreachable, or Weir 0.5.0 or older."))
+}
