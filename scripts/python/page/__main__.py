@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, FloatRect, Page, Route, sync_playwright
 from conformance.report import Report, summary
 from processes import free_address, root, url, wait_until, weir_binary
 
-from . import customers
+from . import customers, history
 from .browser import WIDE, cells, is_for_everybody, opened
 from .cluster import HOSTILE, Node, ask, cluster, traffic
 
@@ -280,6 +280,7 @@ def main() -> None:
         handles_a_large_configuration(report, browser)
         lifts_a_ban(report, browser)
         customers.check(report, browser)
+        history.check(report, browser)
         browser.close()
     print(summary([report], "page"))
     sys.exit(1 if report.failed else 0)
