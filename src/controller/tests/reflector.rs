@@ -227,7 +227,9 @@ async fn a_start_without_the_api_server_uses_the_cache() {
         node.sync_state() == SyncState::UsingCachedObjects
     })
     .await;
-    assert_eq!(*node.objects.borrow(), before);
+    let mut cached = before;
+    cached.may_lack_route_policies = true;
+    assert_eq!(*node.objects.borrow(), cached);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_down(false);
     node.wait_for_sync(&server).await;

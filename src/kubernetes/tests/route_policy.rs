@@ -46,13 +46,16 @@ fn access(cluster: &Cluster) -> String {
         ("infra_same_80", "/"),
         ("weir_ingress__80", "/shop"),
     ]
-    .map(
-        |(listener, path)| match cluster.route_for(listener, &format!("a.test{path}")).unwrap() {
+    .map(|(listener, path)| {
+        match cluster
+            .route_for(listener, &format!("a.test{path} scheme:https"))
+            .unwrap()
+        {
             route if route["respond"]["status"] == 503 => "503",
             route if route["auth"].is_null() && route["external_auth"].is_null() => "open",
             _ => "auth",
-        },
-    )
+        }
+    })
     .join(" ")
 }
 
