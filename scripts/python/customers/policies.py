@@ -153,7 +153,9 @@ def reload_files(base: str) -> None:
     with cluster(f"{base}reload: {{interval: 1s}}\nrules: [{json.dumps(rule)}]") as nodes:
         client = Client(nodes)
         assert [client.send("/").status for _ in range(6)] == [200] * 6
-        subprocess.run([weir_binary(), "limits", "set", "listed", "3/year", "--admin", text(nodes.admin[0])], check=True)
+        subprocess.run(
+            [weir_binary(), "limits", "set", "listed", "3/year", "--admin", text(nodes.admin[0])], check=True
+        )
         addresses.write_text("# Loopback\r\n127.0.0.0/8\r\n", encoding="utf-16")
         wait_until("the list is reloaded", lambda: all(client.send("/").body == {"old": 3} for _ in range(NODES)))
         template.write_text('{"new": {limit}}')
