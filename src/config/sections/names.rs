@@ -1,6 +1,6 @@
 //! Collects defined and referenced names, and reports duplicate and unknown ones.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use weir_rules::Selector;
 
@@ -19,6 +19,9 @@ const SUGGESTIONS_MAX: usize = 100;
 #[derive(Default)]
 pub(crate) struct NameRegistry {
     pub(crate) files: RuleFiles,
+    /// The distinct regular expressions in the `matches` of rules.
+    pub(super) rule_regexes: HashSet<String>,
+    pub(super) large_rule_regexes: usize,
     pub(crate) extensions: ExtraRouteAndConsumerSettings,
     pub(crate) listener_locations: HashMap<String, Location>,
     /// Whether all listeners have `forward_auth`, so that no upstream is needed.

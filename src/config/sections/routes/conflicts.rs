@@ -81,10 +81,10 @@ impl<'r> RoutesWithSameMatch<'r> {
     }
 }
 
-/// Returns the regular expressions that `route` uses to match or rewrite.
-fn route_regexes(route: &RouteConfig) -> Vec<&Pattern> {
+/// Returns the regular expressions of `matches`.
+pub(crate) fn match_regexes(matches: &[RouteMatch]) -> Vec<&Pattern> {
     let mut patterns = Vec::new();
-    for one in &route.matches {
+    for one in matches {
         if let PathMatch::Regex(pattern) = &one.path {
             patterns.push(pattern);
         }
@@ -95,6 +95,12 @@ fn route_regexes(route: &RouteConfig) -> Vec<&Pattern> {
             }
         }
     }
+    patterns
+}
+
+/// Returns the regular expressions that `route` uses to match or rewrite.
+fn route_regexes(route: &RouteConfig) -> Vec<&Pattern> {
+    let mut patterns = match_regexes(&route.matches);
     let path = match &route.action {
         RouteAction::Redirect(redirect) => redirect.path.as_ref(),
         // All upstreams of a route share one path rewrite.

@@ -4,6 +4,7 @@
 //! - `rule`: reads one rule and its scope.
 //! - `count_by`: the counter key.
 //! - `selectors`: `for`, `exempt` and `deny`.
+//! - `matches`: conditions on the request.
 //! - `windows`: fixed and sliding windows.
 //! - `limit_kinds`: token buckets, concurrency, queues and bans.
 //! - `hits`: request costs.
@@ -23,6 +24,7 @@ mod denied;
 mod hits;
 pub(crate) mod json;
 pub(crate) mod limit_kinds;
+mod matches;
 mod options;
 mod overrides;
 mod positions;

@@ -7,7 +7,7 @@ use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 use super::bounded_mode::SHARED_COUNTERS_ERROR;
 use super::hits::HitsConfig;
 use super::positions::{ParsedRule, RuleLocations};
-use super::{limit_kinds, selectors, windows};
+use super::{limit_kinds, matches, selectors, windows};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::model::routes::route::{RouteMatch, RoutingConfig};
@@ -15,7 +15,6 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{NameRegistry, read_unique_name};
-use crate::sections::routes::reader::read_rule_matches;
 use crate::text::scalars::{BadValue, invalid};
 
 /// An entry of `overrides`: a tier that replaces the limits of its rule for some clients.
@@ -80,7 +79,7 @@ pub(crate) fn read(
             section.require("for", "list the clients to match, such as `group:paid`");
         }
         let (only, selectors) = selectors::read_list(&mut section, "for", &names.files, report);
-        let matches = read_rule_matches(&mut section, routing, report);
+        let matches = matches::read(&mut section, names, routing, report);
         let shares_counters = section.value_or("counters", parse_shares_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
             let remedy = "set `mode: gossip` on the rule";

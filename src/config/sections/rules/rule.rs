@@ -3,7 +3,7 @@
 use weir_rules::{Period, Rule, RuleScope, SyncMode};
 
 use super::positions::{ParsedRule, RuleLocations};
-use super::{count_by, hits, options, overrides, selectors, token_costs, windows};
+use super::{count_by, hits, matches, options, overrides, selectors, token_costs, windows};
 use crate::diagnostics::error::ErrorCollector;
 use crate::maxima;
 use crate::model::replication::BoundedConfig;
@@ -11,7 +11,6 @@ use crate::model::routes::route::RoutingConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::{NameRegistry, read_unique_name};
-use crate::sections::routes::reader::read_rule_matches;
 use crate::sections::syntax::{parse_rule_value, parse_sync_mode};
 use crate::text::scalars::{BadValue, parse_boolean, parse_name};
 
@@ -27,7 +26,7 @@ pub(crate) fn read(
     let by = count_by::read(&mut section, report);
     let scope = read_scope(&mut section, names, report);
     let lists = selectors::read(&mut section, names, report);
-    let matches = read_rule_matches(&mut section, routing, report);
+    let matches = matches::read(&mut section, names, routing, report);
 
     let mode = section.optional_value("mode", parse_sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);

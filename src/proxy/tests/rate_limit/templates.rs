@@ -48,7 +48,6 @@ async fn a_denial_by_concurrency_reports_the_quota_and_cors_exposes_it() {
 
 #[tokio::test]
 async fn values_are_escaped_for_the_content_type_and_other_braces_stay() {
-    let upstream = MockUpstream::spawn_echo().await;
     for (content_type, id) in [
         ("application/problem+json", r"a\u0022\u003c\u007brule\u007d"),
         (
@@ -57,12 +56,12 @@ async fn values_are_escaped_for_the_content_type_and_other_braces_stay() {
         ),
         ("text/plain", "a\"<{rule}"),
     ] {
-        let gateway = Gateway::start(
-            upstream.address,
+        let gateway = Gateway::start_with_defaults(
             &format!(
-                "proxy:\n  trusted_proxies: 127.0.0.1\nrules: [{{name: r, windows: 1/year, \
+                "proxy:\n  trusted_proxies: 127.0.0.1\nroutes: [{{name: a, respond: {{body: ok}}}}]\nrules: [{{name: r, windows: 1/year, \
              denied: {{message: slow, content_type: '{content_type}', template: 'p {{é: {{limit}}}} {{request_id}}{{'}}}}]"
             ),
+            Arc::new(|| Box::pin(std::future::ready(()))),
         );
         assert_eq!(send_get(&gateway, "/", "").await.status(), 200);
         let response = send_get(&gateway, "/", "X-Request-Id: a\"<{rule}").await;
