@@ -1,7 +1,7 @@
 //! Body fields in both directions: ordinary bodies are read, and no accepted body hides a value from the rules.
 
 use proptest::prelude::*;
-use proptest::sample::select;
+use proptest::sample::{Index, select};
 use serde_json::json;
 
 use super::FieldError::{Batch, Conflict, MediaType, Syntax, Type};
@@ -42,9 +42,15 @@ proptest! {
     fn an_accepted_body_has_the_value_that_other_parsers_find(
         json in documents(),
         form in r"((a|%61|A|u\.a|u\[a\]|a\[\]|b)=?(x|%58|\+x|y|%|%FF)?(&|&|;)?){0,4}",
+        damage in prop::collection::vec(any::<(Index, Index)>(), 3),
     ) {
-        assert_matches_other_parsers(json.as_bytes());
-        assert_matches_other_parsers(form.as_bytes());
+        for mut body in [json.into_bytes(), form.into_bytes()] {
+            assert_matches_other_parsers(&body);
+            for (position, byte) in &damage {
+                body.insert(position.index(body.len() + 1), *byte.get(b"\"\\{}[],:&;=% 0ue\0\xff"));
+                assert_matches_other_parsers(&body);
+            }
+        }
     }
 
     #[test]

@@ -134,9 +134,9 @@ async fn bodies_are_read_in_every_framing() {
         let request = http::Request::post("http://a/a").body(Full::new(Bytes::from("id=ann"))).unwrap();
         let response = gateway.connect_http2().await.send_request(request).await.unwrap();
         assert!(response.collect().await.unwrap().to_bytes().ends_with(b"id=ann"));
-        let mut client = gateway.connect().await;
         let split = "4\r\nid=a\r\n2\r\nnn\r\n";
         for (chunks, status) in [(split, 200), (split, 429), ("", 200), (&split.repeat(11), 413)] {
+            let mut client = gateway.connect().await;
             client.send("POST /a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n").await;
             assert_eq!(client.read_head().await.unwrap().status(), 100);
             client.send(&format!("{chunks}0\r\n\r\n")).await;
