@@ -31,6 +31,10 @@ rules:
   - {name: failed-logins, route: login, by: ip, windows: 3/day, hits: {statuses: [401]}}
   - {name: account, route: signin, by: "body:email", missing: deny, windows: 2/day, hits: {statuses: [401]}}
   - {name: tenant, route: tenants, by: "capture:tenant", windows: 2/day}
+  - name: crawlers
+    matches: [{headers: {user-agent: {regex: "(?i).*(gptbot|claudebot).*"}}}]
+    by: header:user-agent
+    windows: 2/day
   - {name: public, route: public, by: ip, windows: 2/day}
   - {name: trial, route: search, by: ip, windows: 2/day, shadow: true}
 
