@@ -12,7 +12,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
 use super::check::CheckItem;
-use super::rule_selection::{CheckAttributes, ExclusiveTiers, Tier};
+use super::rule_selection::{CheckAttributes, ExclusiveTiers, SelectedTiers};
 use super::state::{ActiveConfig, Evaluator};
 use crate::client_lookup::identity_from_key;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
@@ -68,32 +68,40 @@ impl Evaluator {
         }
         let tiers = config.rule_matcher.tiers(name);
         let tiers = tiers.ok_or_else(|| RequestError::UnknownRule(name.to_owned()))?;
-        let (tier, identity) = match self.select_tier(&config, name, tiers, attrs, identity, details) {
+        let selected = match self.select_tier(&config, name, tiers, attrs, identity, details) {
             Ok(selected) => selected,
             Err(result) => return Ok(*result),
         };
-        let rule = config.rules.get(tier.rule_index).unwrap_or(rule);
         if is_shared {
             self.metrics.checks_without_key(name);
         }
-        if tier.has_variable_cost && hits.is_none() {
-            let setting = || format!("the `hits` of rule `{name}` without the cost of each request");
-            self.metrics.incomplete_checks(setting);
+        let mut items = Vec::new();
+        for (tier, identity) in selected.into_iter().flatten() {
+            if tier.has_variable_cost && hits.is_none() {
+                let setting = || format!("the `hits` of rule `{name}` without the cost of each request");
+                self.metrics.incomplete_checks(setting);
+            }
+            let rule = config.rules.get(tier.rule_index).unwrap_or(rule);
+            items.push(CheckItem {
+                key: self.hasher.hash(&identity),
+                identity,
+                hits: hits.unwrap_or(u64::from(rule.hits.get())),
+                matched_limit: Some(MatchedLimit {
+                    limit: ResolvedLimit::RuleIndex(tier.rule_index),
+                    name: rule.name.clone(),
+                    is_shadow: rule.options.shadow,
+                }),
+            });
         }
-        let item = CheckItem {
-            key: self.hasher.hash(&identity),
-            identity,
-            hits: hits.unwrap_or(u64::from(rule.hits.get())),
-            matched_limit: Some(MatchedLimit {
-                limit: ResolvedLimit::RuleIndex(tier.rule_index),
-                name: rule.name.clone(),
-                is_shadow: rule.options.shadow,
-            }),
-        };
-        let result = self
-            .decide_check(&config, &[item], queue == Some(true), details)
+        let mut result = self
+            .decide_check(&config, &items, queue == Some(true), details)
             .await?;
-        if result.is_denied && queue.is_none() && has_queue(rule) {
+        let enforced = selected[0].and_then(|(tier, _)| config.rules.get(tier.rule_index));
+        // The response describes a shadow rule only if the caller named one, and no enforced rule applies.
+        result
+            .statuses
+            .truncate(usize::from(enforced.is_some() || rule.options.shadow));
+        if result.is_denied && queue.is_none() && enforced.is_some_and(has_queue) {
             self.metrics
                 .incomplete_checks(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
         }
@@ -153,7 +161,7 @@ impl Evaluator {
         Ok(result)
     }
 
-    /// Selects the tier that counts a check of the rule or limit `name`. Returns the tier and the key.
+    /// Selects the tiers that count a check of the rule or limit `name`.
     ///
     /// # Errors
     /// Returns the final decision if the check is rejected or no tier counts it.
@@ -165,7 +173,7 @@ impl Evaluator {
         attrs: CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
         details: RequestDetails<'_>,
-    ) -> Result<(&'t Tier, K), Box<ServiceDecision>> {
+    ) -> Result<SelectedTiers<'t, K>, Box<ServiceDecision>> {
         let selected = config.rule_matcher.select_tier(tiers, &attrs, key);
         if let Some((list, attribute)) = attrs.unevaluated_list.into_inner() {
             self.metrics
@@ -173,14 +181,18 @@ impl Evaluator {
         }
         let mut result = ServiceDecision::default();
         match selected {
-            Ok(Some((tier, Some(key)))) => return Ok((tier, key)),
-            Ok(Some((tier, None))) => {
-                self.metrics.shadow_denied();
-                config
-                    .counters
-                    .record_shadow_rejection(tier.rule_index, attrs.client_ip, details);
+            Ok(selected) => {
+                if let [_, Some((tier, None))] = selected {
+                    self.metrics.shadow_denied();
+                    config
+                        .counters
+                        .record_shadow_rejection(tier.rule_index, attrs.client_ip, details);
+                }
+                let counting = selected.map(|it| it.and_then(|(tier, key)| Some((tier, key?))));
+                if counting.iter().any(Option::is_some) {
+                    return Ok(counting);
+                }
             }
-            Ok(None) => {}
             Err((rejection, tier)) => {
                 let reason = match rejection {
                     DenyReason::Denylist => DenialReason::DenyList,

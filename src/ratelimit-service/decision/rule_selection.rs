@@ -43,7 +43,10 @@ pub(crate) struct RuleMatcher {
 /// The reason for a rejection, and the rejecting tier (`None` for `limits.deny`).
 type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 
-/// A set of mutually exclusive rules and tiers: at most one of them counts a check.
+/// The enforced tier and the shadow tier of a check, each with its key.
+pub(crate) type SelectedTiers<'t, K> = [Option<(&'t Tier, K)>; 2];
+
+/// A set of mutually exclusive rules and tiers: at most one of them is enforced for a check.
 #[derive(Clone, Copy)]
 pub(crate) struct ExclusiveTiers<'s> {
     /// The rule or tier that the caller named.
@@ -146,8 +149,8 @@ impl RuleMatcher {
         }
     }
 
-    /// Returns the member of `tiers` that applies to the check, if any, together with the key. The returned key is `None` if
-    /// the member is a shadow rule that would reject the check.
+    /// Returns the enforced member and the shadow member of `tiers` that apply to the check, each with the key. The returned
+    /// key is `None` if the member is a shadow rule that would reject the check.
     ///
     /// # Errors
     /// The check is rejected, as described for [`for_each_applicable_rule`].
@@ -156,7 +159,7 @@ impl RuleMatcher {
         tiers: ExclusiveTiers<'t>,
         attrs: &CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
-    ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
+    ) -> Result<SelectedTiers<'t, Option<K>>, Rejection<'t>> {
         let (named, tiers) = (tiers.requested_tier, tiers.candidate_tiers);
         let lists = |tier: &Tier| {
             // A tier that the caller names applies regardless of its own selectors.
@@ -192,9 +195,10 @@ impl RuleMatcher {
                 found => found,
             }
         };
-        let mut selected = None;
+        let mut selected = [None; 2];
         let global = lists(&self.global_exempt_and_deny);
-        let select = |tier: &'t Tier, key: Option<K>| selected = Some((tier, key));
+        let select =
+            |tier: &'t Tier, key: Option<K>| selected[usize::from(tier.is_shadow)] = Some((tier, key));
         for_each_applicable_rule(global, tiers, matches, |_| key, select)?;
         Ok(selected)
     }

@@ -486,3 +486,26 @@ async fn a_check_meets_the_matches_of_only_the_rule_or_plan_that_it_names() {
         assert_eq!(answer["limit"], limit, "{answer}");
     }
 }
+
+#[tokio::test]
+async fn a_shadow_rule_in_a_group_counts_but_changes_no_response() {
+    let rules = "rules:
+  - {name: trial, one_of: plan, windows: 1/year, shadow: true}
+  - {name: free, one_of: plan, for: 10.0.0.1, windows: 3/year}
+";
+    let service = TestService::start(&format!("{DOMAIN_YAML}{rules}"));
+    for (query, expected) in [
+        ("free&key=10.0.0.1", (200, Some("free"), Some(2))),
+        ("free&key=10.0.0.1&hits=2", (200, Some("free"), Some(0))),
+        ("free&key=10.0.0.1", (429, Some("free"), Some(0))),
+        ("free&key=10.0.0.2", (200, None, None)),
+        ("trial&key=10.0.0.2&hits=0", (200, Some("trial"), Some(0))),
+    ] {
+        let (status, answer) = service.get_json(&format!("/v1/check?rule={query}")).await;
+        assert_eq!(
+            (status, answer["rule"].as_str(), answer["remaining"].as_u64()),
+            expected,
+            "{query}"
+        );
+    }
+}

@@ -62,7 +62,7 @@ impl RuleMatch {
 pub trait SelectableRule {
     /// Returns whether the rule is in shadow mode, in which it rejects no request.
     fn is_shadow(&self) -> bool;
-    /// Returns whether this rule and `next` are mutually exclusive: at most one of them counts a request.
+    /// Returns whether this rule and `next` are mutually exclusive: at most one of them is enforced for a request.
     fn is_exclusive_with(&self, next: &Self) -> bool;
 }
 
@@ -110,10 +110,19 @@ pub fn for_each_applicable_rule<'r, R: SelectableRule, K>(
         _ => {}
     }
     for set in rules.chunk_by(R::is_exclusive_with) {
+        // A shadow rule excludes only later shadow rules, so the enforced rules are selected as if it did not exist.
+        let mut has_shadow_match = false;
         for (at, rule) in set.iter().enumerate() {
+            if has_shadow_match && rule.is_shadow() {
+                continue;
+            }
             let found = matches(rule);
             let counted = match found {
                 RuleMatch::NotSelected => continue,
+                RuleMatch::Exempt if rule.is_shadow() => {
+                    has_shadow_match = true;
+                    continue;
+                }
                 RuleMatch::Exempt => {
                     check_denylists(&set[at + 1..])?;
                     break;
@@ -130,7 +139,10 @@ pub fn for_each_applicable_rule<'r, R: SelectableRule, K>(
                 counted => count(rule, counted.ok()),
             }
             if found != RuleMatch::MayApply {
-                break;
+                if !rule.is_shadow() {
+                    break;
+                }
+                has_shadow_match = true;
             }
         }
     }
@@ -296,7 +308,59 @@ mod tests {
         prop::collection::vec(subsequence(SELECTORS.to_vec(), 0..=2), 9)
     }
 
+    /// A rule with its results for one request.
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    struct Evaluated {
+        id: usize,
+        is_shadow: bool,
+        found: RuleMatch,
+        key: Result<(), OnMissingKey>,
+    }
+
+    impl SelectableRule for Evaluated {
+        fn is_shadow(&self) -> bool {
+            self.is_shadow
+        }
+
+        fn is_exclusive_with(&self, next: &Self) -> bool {
+            self.id / 4 == next.id / 4
+        }
+    }
+
+    fn counting_rules(rules: &[Evaluated]) -> Result<Vec<Evaluated>, (DenyReason, Option<Evaluated>)> {
+        let mut counted = Vec::new();
+        for_each_applicable_rule(
+            RuleMatch::Applies,
+            rules,
+            |it| it.found,
+            |it| it.key,
+            |it, _| counted.push(*it),
+        )
+        .map_err(|(reason, rule)| (reason, rule.copied()))?;
+        Ok(counted)
+    }
+
     proptest! {
+        #[test]
+        fn shadow_rules_change_no_enforced_rule_and_count_as_if_they_were_enforced(
+            choices in prop::collection::vec((any::<bool>(), 0..6_usize, 0..4_usize), 1..8),
+        ) {
+            use RuleMatch::{Applies, Denied, Exempt, MayApply, NotSelected};
+            let rules: Vec<_> = choices.into_iter().enumerate().map(|(id, (is_shadow, found, key))| Evaluated {
+                id,
+                is_shadow,
+                found: [Applies, Applies, MayApply, NotSelected, Exempt, Denied][found],
+                key: [Ok(()), Ok(()), Err(OnMissingKey::Skip), Err(OnMissingKey::Deny)][key],
+            }).collect();
+            let enforced = |rules: Vec<Evaluated>| Vec::from_iter(rules.into_iter().filter(|it| !it.is_shadow));
+            prop_assert_eq!(counting_rules(&rules).map(enforced), counting_rules(&enforced(rules.clone())));
+            let promoted: Vec<_> = rules.iter().map(|it| Evaluated { is_shadow: false, ..*it }).collect();
+            if let (Ok(trial), Ok(promoted)) = (counting_rules(&rules), counting_rules(&promoted)) {
+                let shadows = |all: Vec<Evaluated>| Vec::from_iter(all.iter().map(|it| it.id).filter(|id| rules[*id].is_shadow));
+                prop_assert_eq!(shadows(trial), shadows(promoted));
+            }
+        }
+
         /// Compares `select` with a reference model that knows all attributes of a request. In the model, the first rule whose
         /// `for` list matches handles the request.
         #[test]

@@ -186,6 +186,7 @@ fn shadows(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
             .any(|(_, some)| some.iter().all(|one| all.contains(one)))
     });
     has_conditions
+        && (later.options.shadow || !earlier.options.shadow)
         && covers_scope_of(earlier, later)
         && [&earlier.only, &earlier.within].into_iter().all(takes_all)
 }
