@@ -94,6 +94,7 @@ pub use model::upstreams::upstream::{
 };
 pub use operations::cluster_digest::identity_keys_differ;
 pub use operations::quota::{CredentialType, QuotaOmissionReason, QuotaRule};
+pub use operations::rule_changes::RuleChange;
 pub use reference::json_schema::json_schema;
 pub use reference::rule_object::{
     route_from_object, route_object_properties, rule_from_object, rule_object_schema,

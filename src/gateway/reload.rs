@@ -18,10 +18,12 @@ use weir_config::ConfigErrors;
 use weir_node::watched_files::{FileContents, describe_unsettled, with_contents};
 use weir_proxy::{NextGeneration, ReloadError, Reloader};
 use weir_ratelimit_service::RatelimitService;
+use weir_telemetry::clock::wall_clock;
 
 use crate::config::addresses::{BoundAddresses, ConfigWithBoundAddresses};
 use crate::config::file_watch::{FileDigests, FileWatcher, Polled, Snapshot};
 use crate::config::reload_stats::ReloadStats;
+use crate::config::rule_log::log_rule_changes;
 use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
@@ -212,13 +214,16 @@ impl Gateway {
         next.wait_for_dns().await;
         let follower = self.ratelimit.as_ref().map(RatelimitService::reload_callback);
         let active = Arc::clone(&self.config);
+        let limiter = Arc::clone(&self.node_parts.limiter);
         // Once started, this runs to completion even if the caller is cancelled.
         let publish = move || {
-            next.publish();
-            // The limiter has its rules now.
-            if let Some(follow) = follower {
-                follow(&bound);
-            }
+            log_rule_changes(&limiter, &active.load_full(), &bound, wall_clock(), || {
+                next.publish();
+                // The limiter has its rules now.
+                if let Some(follow) = follower {
+                    follow(&bound);
+                }
+            });
             weir_telemetry::log::set_filter(&filter);
             active.swap(Arc::new(bound)).digest()
         };

@@ -3,6 +3,7 @@
 //! - `json`: serialization, with or without secrets.
 //! - `restart`: changes that need a restart.
 //! - `generated`: validates the routes and rules that Kubernetes objects generate.
+//! - `rule_changes`: the rules that a reload changes.
 //! - `merge`: adds generated routes, upstreams and rules.
 //! - `rule_update`: validates a rule change at run time.
 //! - `cluster_digest`: the settings that all nodes must share.
@@ -18,6 +19,7 @@ pub(crate) mod json;
 mod merge;
 pub(crate) mod quota;
 mod restart;
+pub(crate) mod rule_changes;
 mod rule_traits;
 mod rule_update;
 pub(crate) mod table_size;
