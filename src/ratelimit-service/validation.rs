@@ -2,6 +2,7 @@
 
 use thiserror::Error;
 use weir_core::Hits;
+use weir_core::clients::REQUEST_PERIODS_MAX;
 
 /// The maximum number of descriptors in one call. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;
@@ -46,9 +47,13 @@ pub(super) enum RequestError {
     #[error("`limit` requires a `name` of 1 to {LIMIT_NAME_BYTES_MAX} bytes and one UTF-8 `key`")]
     InvalidNameOrKey,
     #[error(
-        "invalid `limit`: use HITS/PERIOD, such as `100/minute`, with 1 to 4294967294 hits and one of the periods {0}"
+        "invalid `limit`: use HITS/PERIOD, such as `100/minute`, with 1 to 4294967294 hits and a period from 100ms to a year"
     )]
-    InvalidLimit(String),
+    InvalidLimit,
+    #[error(
+        "{REQUEST_PERIODS_MAX} other custom periods are in use: use one of them, or a unit such as `minute`"
+    )]
+    TooManyPeriods,
     #[error(
         "{LIMIT_NAMES_MAX} other limit names are in use: use a fixed `name`, and put the client in `key`"
     )]

@@ -15,7 +15,7 @@ use crate::validation::{LIMIT_NAMES_MAX, RequestError};
 pub(crate) struct LimitNamesInUse(Mutex<HashMap<String, UnixMillis>>);
 
 impl LimitNamesInUse {
-    /// Records that `name` is in use `until` the end of its window.
+    /// Records that `name` is in use `until` the end of its window. Returns whether that extends its use.
     ///
     /// # Errors
     /// The name is new, and too many others are in use.
@@ -24,18 +24,19 @@ impl LimitNamesInUse {
         name: &str,
         until: UnixMillis,
         now: UnixMillis,
-    ) -> Result<(), RequestError> {
+    ) -> Result<bool, RequestError> {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = names.get_mut(name) {
+            let is_extended = until > *known;
             *known = until.max(*known);
-            return Ok(());
+            return Ok(is_extended);
         }
         names.retain(|_, until| now < *until);
         if names.len() >= LIMIT_NAMES_MAX {
             return Err(RequestError::TooManyLimitNames);
         }
         names.insert(name.to_owned(), until);
-        Ok(())
+        Ok(true)
     }
 }
 

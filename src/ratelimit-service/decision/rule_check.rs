@@ -3,9 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use weir_config::request::path::RequestPath;
-use weir_config::{Config, DenyReason, OnMissingKey};
+use weir_config::{DenyReason, OnMissingKey};
+use weir_core::clients::named_limit_entries;
 use weir_core::decide::{Adjustment, DenialReason};
-use weir_core::{CountBy, Identity, LimitKind, MissingKeyPolicy, Period, Rule, WindowLimit};
+use weir_core::{CountBy, Identity, LimitKind, MissingKeyPolicy, Rule, WindowLimit};
 use weir_node::RuleCounters;
 use weir_node::history::RequestDetails;
 use weir_telemetry::clock::wall_clock;
@@ -121,15 +122,24 @@ impl Evaluator {
         let key = client.key.clone().and_then(|key| String::from_utf8(key).ok());
         let key = key.filter(|_| (1..=LIMIT_NAME_BYTES_MAX).contains(&name.len()));
         let key = key.ok_or(RequestError::InvalidNameOrKey)?;
-        let (limit, period, rule_index) = parse_limit(&config, limit)?;
+        let limit = parse_limit(limit)?;
         let tiers = config.rule_matcher.catch_all_tier();
         if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(()), details) {
             return Ok(*result);
         }
         let now = wall_clock();
-        self.limit_names.register(name, period.window_at(now).end, now)?;
-        // These entries cannot collide with Envoy's descriptors under the same rule, whose first entry is `domain`.
-        let entries = [("name".to_owned(), name.to_owned()), ("key".to_owned(), key)];
+        let window_end = limit.period.window_at(now).end;
+        if self.limit_names.register(name, window_end, now)? {
+            self.limiter()
+                .clients()
+                .register_limit_name(name, window_end, now);
+        }
+        let (rule_index, config) = match config.request_limit_rule(limit.period) {
+            Some(index) => (index, config),
+            None => self.register_period(limit, now)?,
+        };
+        let limit = limit.limit.hits();
+        let entries = named_limit_entries(name, key);
         let identity = Identity::Descriptor(&entries);
         let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
         let items = [CheckItem {
@@ -219,14 +229,11 @@ fn has_queue(rule: &Rule) -> bool {
     (rule.windows.iter()).any(|limit| limit.kind() == LimitKind::Queue)
 }
 
-/// Parses the limit in `text`. Returns its hits, its period, and the index of the internal rule for that period.
-fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize), RequestError> {
+fn parse_limit(text: &str) -> Result<WindowLimit, RequestError> {
     let limit = (text.len() <= LIMIT_NAME_BYTES_MAX).then(|| text.parse::<WindowLimit>().ok());
     let limit = limit.flatten();
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < PLACEHOLDER_LIMIT);
-    let found =
-        limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_limit_rule(it.period)?)));
-    found.ok_or_else(|| RequestError::InvalidLimit(Config::REQUEST_LIMIT_PERIODS.join(", ")))
+    limit.ok_or(RequestError::InvalidLimit)
 }
 
 /// The client that a `/v1/check` request identifies.

@@ -8,7 +8,7 @@ use http::HeaderMap;
 use weir_config::Config;
 use weir_config::request::path::EscapedSlashes;
 use weir_core::decide::{Decision, HeaderNames, Limiter, Outcome, Rules, headers};
-use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode};
+use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode, UnixMillis, WindowLimit};
 use weir_node::admission::GossipWaker;
 use weir_node::{Decider, RuleCounters};
 
@@ -27,10 +27,10 @@ pub(crate) const METRICS_SHARD: usize = 0;
 /// The rules and settings of one configuration generation.
 pub(crate) struct ActiveConfig {
     /// The configured descriptors; `None` until `weir ratelimit` has a valid configuration.
-    descriptor_matcher: Option<DescriptorMatcher>,
+    descriptor_matcher: Option<Arc<DescriptorMatcher>>,
     pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
-    pub(crate) rule_matcher: RuleMatcher,
+    pub(crate) rule_matcher: Arc<RuleMatcher>,
     /// The name of a configured selector list that cannot apply to descriptors ([`Config::selector_lists_ignored_by_descriptors`]).
     ignored_selector_list: Option<&'static str>,
     limit_override_rules: Vec<(Period, usize)>,
@@ -51,14 +51,17 @@ impl ActiveConfig {
             None => Some(Arc::new(DescriptorTree::from_config(&config.ratelimit.domains))),
         };
         let hidden = rules.iter();
-        let hidden = hidden.filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let hidden = hidden.filter(|(_, rule)| {
+            let period = rule.name.strip_prefix(Config::REQUEST_LIMIT_PREFIX);
+            period.is_some_and(|it| Config::REQUEST_LIMIT_PERIODS.contains(&it))
+        });
         let request_rules =
             hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
             limit_override_rules: request_rules.collect(),
-            rule_matcher: RuleMatcher::new(config, &rules),
+            rule_matcher: Arc::new(RuleMatcher::new(config, &rules)),
             ignored_selector_list: config.selector_lists_ignored_by_descriptors().next(),
-            descriptor_matcher: tree.map(|tree| DescriptorMatcher::new(tree, &rules)),
+            descriptor_matcher: tree.map(|tree| Arc::new(DescriptorMatcher::new(tree, &rules))),
             rules,
             counters: decider.rule_counters(),
             header_names: limiter.header_names(),
@@ -70,7 +73,7 @@ impl ActiveConfig {
     }
 
     pub(crate) fn descriptor_matcher(&self) -> Result<&DescriptorMatcher, RequestError> {
-        let matcher = self.descriptor_matcher.as_ref();
+        let matcher = self.descriptor_matcher.as_deref();
         matcher.ok_or(RequestError::NoConfiguration)
     }
 
@@ -82,7 +85,7 @@ impl ActiveConfig {
         })
     }
 
-    /// Returns the index of the internal rule that counts request-supplied limits per `period`.
+    /// Returns the index of the internal rule that counts request-supplied limits per `period`, if it always exists.
     pub(crate) fn request_limit_rule(&self, period: Period) -> Option<usize> {
         let mut rules = self.limit_override_rules.iter();
         rules.find_map(|(known, rule_index)| (*known == period).then_some(*rule_index))
@@ -131,6 +134,29 @@ impl Evaluator {
         self.update_serves_envoy_metric(config);
         let active = ActiveConfig::new(config, &self.decider, self.standalone_inputs.as_ref());
         self.config.store(Arc::new(active));
+    }
+
+    /// Returns the index of the internal rule for the custom period of `limit`, and a generation that has this rule.
+    pub(super) fn register_period(
+        &self,
+        limit: WindowLimit,
+        now: UnixMillis,
+    ) -> Result<(usize, Arc<ActiveConfig>), RequestError> {
+        let limiter = self.limiter();
+        let index = limiter.clients().register_request_period(limit, now);
+        let index = index.ok_or(RequestError::TooManyPeriods)?;
+        if self.config.load().rules.get(index) != limiter.rules().get(index) {
+            self.config.rcu(|active| ActiveConfig {
+                rules: limiter.rules(),
+                counters: self.decider.rule_counters(),
+                header_names: limiter.header_names(),
+                descriptor_matcher: active.descriptor_matcher.clone(),
+                rule_matcher: Arc::clone(&active.rule_matcher),
+                limit_override_rules: active.limit_override_rules.clone(),
+                ..**active
+            });
+        }
+        Ok((index, self.config()))
     }
 
     /// Records in the metrics whether any limit of `config` can apply to Envoy's calls.

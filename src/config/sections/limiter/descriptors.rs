@@ -86,8 +86,8 @@ impl Config {
     #[doc(hidden)]
     pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
 
-    /// The periods allowed for limits that a caller supplies in a request: Envoy's units, and others that applications often
-    /// use.
+    /// The periods whose hidden rules always exist: Envoy's units, and others that applications often use. The limiter adds
+    /// rules for further periods on demand.
     pub const REQUEST_LIMIT_PERIODS: [&str; 16] = [
         "second", "10s", "30s", "minute", "5m", "10m", "15m", "30m", "hour", "12h", "day", "7d", "30d",
         "month", "365d", "year",
