@@ -176,6 +176,20 @@ pub trait ClientAdmin: Send + Sync {
     /// # Errors
     /// The client matches no key, or several.
     fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
+    /// Returns the key under which the limit that callers call `name` counts their `key`.
+    fn named_limit_key(&self, name: &str, key: &str) -> KeyHash;
+    /// Returns the ways in which `key`, resolved from `name`, may not be the client that an operator means.
+    ///
+    /// # Errors
+    /// `name` is a range of several clients.
+    fn check_name(&self, rule: &Rule, name: &str, key: KeyHash) -> Result<Vec<String>, String>;
+    /// Returns the settings by which `rule` may skip some requests of the client `name`.
+    fn rule_conditions(&self, rule: &Rule, name: &str) -> Option<String>;
+    /// Returns the rules and deny lists that can deny the client `name` by other attributes. The rules in `checked` have counted
+    /// it under this name.
+    fn unchecked_rules(&self, name: &str, checked: &[&str]) -> Vec<String>;
+    /// Returns the nodes that have stopped responding without leaving the cluster. Queries skip them.
+    fn unreachable_peers(&self) -> Vec<String>;
     /// Returns the configured client names for `keys`. Computes the key hash of every consumer to find them.
     fn configured_client_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
     /// Returns the tiers of `rule` that apply to the client `name`, and whether the client is exempt or rejected.

@@ -7,7 +7,7 @@ use http::{Method, StatusCode};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use serde::Deserialize;
-use weir_core::clients::OVERRIDES_MAX;
+use weir_core::clients::{CounterQuery, OVERRIDES_MAX};
 use weir_core::decide::Limiter;
 use weir_core::replica::NodeId;
 
@@ -22,14 +22,16 @@ use crate::limits::client_overrides::{self, ClientChange, apply_client_change, l
 use crate::limits::counter_rows::CounterTableScanner;
 use crate::limits::history::query::HistoryParams;
 use crate::limits::history::{denials, peaks};
+use crate::limits::peer_counters::{PeerCounters, unreached_warning};
 use crate::limits::peer_state::{Survey, request_counts_by_node};
 use crate::limits::preview::preview;
 use crate::limits::ranking::{money_rule_names, rank_most_used_limits};
+use crate::limits::reset::reset;
 use crate::limits::usage_report::ReportCache;
 use crate::limits::{bans, client_lookup};
 use crate::metrics::scrape::{CONTENT_TYPE, ScrapeEncoder, encode_text};
 use crate::node::{AdminError, LimitsChange, Node, require_client_admin};
-use crate::views::{ClientWithDenials, ReadinessView, UnbanView, UnitsView};
+use crate::views::{ClientWithDenials, ReadinessView, UnbanView, UnitsView, WithWarnings};
 
 /// Handles the admin API requests for a [`Node`].
 pub(crate) struct Api {
@@ -163,8 +165,8 @@ impl Api {
     pub(super) async fn reset(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let caller = request.extensions().get().copied();
         let client = read_reset_request(request).await?;
-        let mut view = self.node.reset(&rule, client.clone()).await?;
-        view.is_counted |= lift_ban(&*self.node, &rule, &client, caller).await?.is_some();
+        let mut view = reset(&*self.node, &rule, &client).await?;
+        view.result.is_counted |= lift_ban(&*self.node, &rule, &client, caller).await?.is_some();
         Ok(ok(&view))
     }
 
@@ -173,14 +175,17 @@ impl Api {
         let client = read_reset_request(request).await?;
         let lifted = lift_ban(&*self.node, &rule, &client, caller).await;
         let automatic = self.node.unban(&rule, client).await;
-        Ok(ok(&match lifted? {
+        let result = match lifted? {
             Some(key) => UnbanView {
                 rule,
                 key,
                 was_banned: true,
             },
             None => automatic?,
-        }))
+        };
+        let peers = PeerCounters::fetch(&*self.node, CounterQuery::Keys(Vec::new())).await;
+        let warnings = Vec::from_iter(unreached_warning(&peers.unreached));
+        Ok(ok(&WithWarnings { result, warnings }))
     }
 
     /// Changes the runtime limits of one client, or bans it.

@@ -5,16 +5,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use weir_core::clients::{
-    ClientId, OverrideKind, SurveyQuery, family_id, has_non_client_key, hash_search_term,
+    ClientId, CounterQuery, OverrideKind, SurveyQuery, family_id, has_non_client_key, hash_search_term,
+    is_request_rule, named_limit_entries,
 };
-use weir_core::decide::{Limiter, WindowState};
-use weir_core::table::RowRef;
-use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, MicroDollars, RowKey, Rule, UnixMillis};
+use weir_core::decide::{Limiter, Rules, WindowState};
+use weir_core::{CountBy, Hits, Identity, IpPrefixes, KeyHash, MicroDollars, RowKey, Rule, UnixMillis};
 
 use super::client_overrides;
 use super::counter_rows::{CounterTableScanner, row_view};
 use super::family::RuleFamily;
 use super::occupancy::{Occupancy, limit_states};
+use super::peer_counters::PeerCounters;
 use super::peer_state::{Survey, survey_query_for_keys};
 use crate::Node;
 use crate::node::ClientAdmin;
@@ -24,6 +25,8 @@ use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 const KEY_MATCHES_MAX: usize = 10_000;
 /// The maximum number of limits in a report. Exhausted limits take priority.
 const LIMITS_PER_REPORT_MAX: usize = 200;
+/// The maximum number of rules that a note names.
+const UNCHECKED_RULES_MAX: usize = 20;
 
 /// The keys that may belong to a client name under one rule.
 struct CandidateKeys {
@@ -62,7 +65,26 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &CounterTableScanner, 
         (survey, candidate_keys)
     });
     let (mut survey, candidate_keys) = found.await;
-    add_peer_loads(&**node, &mut survey, &candidate_keys).await;
+    let derived: BTreeSet<_> = candidate_keys
+        .iter()
+        .flat_map(|it| &it.derived_from_name)
+        .collect();
+    let others: BTreeSet<_> = candidate_keys
+        .iter()
+        .flat_map(|it| &it.matched_or_shared)
+        .collect();
+    let query = CounterQuery::Keys(
+        derived
+            .iter()
+            .chain(others.difference(&derived))
+            .map(|it| it.0)
+            .collect(),
+    );
+    let ((), counters) = tokio::join!(
+        add_peer_loads(&**node, &mut survey, &candidate_keys),
+        PeerCounters::fetch(&**node, query)
+    );
+    survey.counters = counters;
     let (task_node, client) = (Arc::clone(node), name.to_owned());
     let selected = scanner.run(node, move |_, _| {
         let keys = match task_node.client_admin() {
@@ -72,15 +94,37 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &CounterTableScanner, 
         (survey, keys, report)
     });
     let (mut survey, keys, mut report) = selected.await;
-    if !survey.unresponsive_peers.is_empty() {
-        let nodes = survey.unresponsive_peers.join(", ");
+    let unreached: BTreeSet<_> = survey
+        .unresponsive_peers
+        .iter()
+        .chain(&survey.counters.unreached)
+        .cloned()
+        .collect();
+    if !unreached.is_empty() {
+        let nodes = Vec::from_iter(unreached).join(", ");
+        report.is_partial = true;
         report.notes.push(format!(
-            "No answer from {nodes}: requests in flight and recent names there are not included."
+            "No answer from {nodes}: recent counts, requests in flight and names there are not included."
         ));
     }
+    record_named_limit_names(&**node, name, &keys);
     survey.find_client_names(node, keys.clone()).await;
-    report.windows = limit_views(&**node, &survey, &keys).await;
+    add_limit_views(&**node, &survey, &keys, &mut report).await;
     report
+}
+
+/// Names those `keys` that belong to `client` under a named limit. The nodes that saw it may have restarted.
+fn record_named_limit_names(node: &dyn Node, client: &str, keys: &[(usize, KeyHash)]) {
+    let Some(admin) = node.client_admin() else { return };
+    for name in node.limiter().clients().limit_names() {
+        let key = admin.named_limit_key(&name, client);
+        if keys.iter().any(|(_, it)| *it == key) {
+            node.limiter().names().record(
+                key,
+                &Identity::Descriptor(&named_limit_entries(&name, client.to_owned())),
+            );
+        }
+    }
 }
 
 fn name_search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
@@ -176,7 +220,10 @@ fn limit_status(
     };
     if limiter.banned_until(index, key, now).is_some() || states.iter().any(|it| it.remaining < cost(it)) {
         LimitStatus::Exhausted
-    } else if states.iter().any(|it| it.remaining < it.limit) || usages.iter().any(|it| it.used > 0) {
+    } else if states.iter().any(|it| it.remaining < it.limit)
+        || usages.iter().any(|it| it.used > 0)
+        || survey.counters.has_hits(limiter, index, key, now)
+    {
         LimitStatus::PartlyUsed
     } else {
         LimitStatus::Unused
@@ -194,6 +241,7 @@ fn select_report_keys(
     let (limiter, now, name) = (node.limiter(), node.now(), report.client.clone());
     let rules = limiter.rules();
     let (families, mut selected) = (RuleFamily::all_by_name(&rules), Vec::new());
+    let mut checked = Vec::new();
     let has_keys = |it: &&CandidateKeys| it.derived_from_name.len() + it.matched_or_shared.len() > 0;
     for it in candidate_keys.iter().filter(has_keys) {
         let rule = rules.get(it.rule_index);
@@ -221,6 +269,7 @@ fn select_report_keys(
                     !has_non_client_key(family.rule) || is_derived && family.rule.count_by != CountBy::All;
                 if is_per_client || status == LimitStatus::Exhausted {
                     selected.push((status, index, key));
+                    checked.extend(is_derived.then_some(family.rule.name.as_str()));
                 }
             }
             let view = limits.map(|it| client_overrides::view(limiter, family.rule, &it));
@@ -229,14 +278,58 @@ fn select_report_keys(
     }
     selected.sort_unstable();
     selected.truncate(LIMITS_PER_REPORT_MAX);
+    qualify_prediction(admin, &rules, &selected, &checked, report);
     let mut keys: Vec<_> = selected.into_iter().map(|(_, index, key)| (index, key)).collect();
     keys.sort_by_key(|(index, _)| *index);
     for &(index, key) in &keys {
         let Some(rule) = rules.get(index) else { continue };
         let note = unaffordable_routes_note(limiter, admin, (index, rule), key, now);
+        report.is_partial |= note.is_some();
         report.notes.extend(note);
     }
     keys
+}
+
+/// Adds notes on what the `selected` limits cannot tell about the next request. The rules in `checked` count by the client's name.
+fn qualify_prediction(
+    admin: &dyn ClientAdmin,
+    rules: &Rules,
+    selected: &[(LimitStatus, usize, KeyHash)],
+    checked: &[&str],
+    report: &mut ClientReport,
+) {
+    let mut notes = BTreeSet::new();
+    let mut is_denied = report.rejected_by.is_some();
+    for &(status, index, key) in selected {
+        let Some(rule) = rules.get(index) else { continue };
+        if let Err(range) = admin.check_name(rule, &report.client, key) {
+            report.is_partial = true;
+            notes.insert(format!("{range}."));
+        }
+        if status == LimitStatus::Exhausted && !rule.options.shadow {
+            let conditions = admin.rule_conditions(rule, &report.client);
+            is_denied = true;
+            notes.extend(conditions.map(|it| {
+                format!(
+                    "Rule \"{}\" denies only the requests that it applies to ({it}).",
+                    rule.name
+                )
+            }));
+        }
+    }
+    report.notes.extend(notes);
+    let mut unchecked = admin.unchecked_rules(&report.client, checked);
+    if !unchecked.is_empty() && !is_denied {
+        if unchecked.len() > UNCHECKED_RULES_MAX {
+            let more = unchecked.split_off(UNCHECKED_RULES_MAX).len();
+            unchecked.push(format!("and {more} more"));
+        }
+        report.is_partial = true;
+        report.notes.push(format!(
+            "These depend on more than this name, and can deny its requests: {}.",
+            unchecked.join(", ")
+        ));
+    }
 }
 
 /// Returns the status and the rule index of each of `tiers` under which `key` is counted.
@@ -290,8 +383,13 @@ fn unaffordable_routes_note(
     (!denied.is_empty()).then(|| format!("Rule \"{name}\" has {remaining} left, and denies {list}."))
 }
 
-/// Returns the limits of `keys`: first their windows, then their other limits.
-async fn limit_views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> Vec<ClientWindowView> {
+/// Adds the limits of `keys` to `report`: first their windows, then their other limits.
+async fn add_limit_views(
+    node: &dyn Node,
+    survey: &Survey,
+    keys: &[(usize, KeyHash)],
+    report: &mut ClientReport,
+) {
     let (limiter, now) = (node.limiter(), node.now());
     let rules = limiter.rules();
     let (mut windows, mut others) = (Vec::new(), Vec::new());
@@ -310,34 +408,58 @@ async fn limit_views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]
         let states = limit_states(limiter, index, key, rule.hits, now);
         for state in states.into_iter().filter(WindowState::is_window) {
             let (counted, row) = window_view(limiter, rule, key, &state);
-            let admits = state.remaining >= u64::from(rule.hits.get());
-            windows.push((view(counted, admits, state.reset_seconds), row));
+            windows.push((view(counted, true, state.reset_seconds), row, rule));
         }
         for usage in Occupancy::read(limiter, (index, rule), key, survey.cluster_load(index, key), now) {
             let reset_seconds = usage.state.map_or(0, |state| state.reset_seconds);
             others.push(view(usage.view(rule, now), usage.admits(rule), reset_seconds));
         }
     }
-    let rows = windows.iter().filter_map(|(_, row)| *row).collect();
-    let mut counts = node.row_counts(rows).await.into_iter();
-    for (view, row) in &mut windows {
+    let found: Vec<_> = windows
+        .iter()
+        .map(|(_, row, _)| limiter.counters().find(row))
+        .collect();
+    let mut counts = node
+        .row_counts(found.iter().flatten().copied().collect())
+        .await
+        .into_iter();
+    for ((mut view, key, rule), row) in windows.into_iter().zip(found) {
         let counts = row.and_then(|_| counts.next()).unwrap_or_default();
         if let Some(row) = row.and_then(|row| limiter.counters().view(row)) {
             let (it, counted) = (&mut view.counted, row_view(limiter.counters(), &row, counts));
             (it.own, it.peers, it.total) = (counted.own, counted.peers, counted.total);
             (it.rights, it.replicas) = (counted.rights, counted.replicas);
         }
+        survey.counters.complete(limiter, &key, &mut view.counted);
+        view.admits = view
+            .counted
+            .remaining
+            .is_none_or(|it| it >= u64::from(rule.hits.get()));
+        if is_request_rule(&rule.name) {
+            let note = stated_limit_note(&view.counted, &survey.counters.stated_limits(limiter, &key));
+            report.is_partial |= note.is_some();
+            report.notes.extend(note);
+        }
+        report.windows.push(view);
     }
-    windows.into_iter().map(|(view, _)| view).chain(others).collect()
+    report.windows.extend(others);
 }
 
-/// Returns the view of a window with its counts not yet filled in, and a reference to the row that holds those counts.
-fn window_view(
-    limiter: &Limiter,
-    rule: &Rule,
-    key: KeyHash,
-    state: &WindowState,
-) -> (LimitView, Option<RowRef>) {
+/// Returns a note unless the nodes know exactly one of the `limits` that callers supplied.
+fn stated_limit_note(view: &LimitView, limits: &BTreeSet<u64>) -> Option<String> {
+    let known = match limits.first().zip(limits.last()) {
+        None => "no running node has reported it".to_owned(),
+        Some((lowest, highest)) if lowest < highest => format!("recent calls had {lowest} to {highest}"),
+        Some(_) => return None,
+    };
+    Some(format!(
+        "The limit of \"{}\" comes with each call, and {known}.",
+        view.rule.as_ref()?
+    ))
+}
+
+/// Returns the view of a window with its counts not yet filled in, and the key of the row that holds those counts.
+fn window_view(limiter: &Limiter, rule: &Rule, key: KeyHash, state: &WindowState) -> (LimitView, RowKey) {
     let (counters, window) = (limiter.counters(), state.window);
     let id = limiter.clients().counter_id(state.rule, state.period);
     let id = id.unwrap_or_else(|| rule.id(state.period));
@@ -358,5 +480,5 @@ fn window_view(
         resets: counters.resets(id, window, key),
         ..LimitView::default()
     };
-    (view, counters.find(&row))
+    (view, row)
 }

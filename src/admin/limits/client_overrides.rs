@@ -12,8 +12,11 @@ use weir_core::{
 };
 
 use super::family::RuleFamily;
+use super::peer_counters::unreached_warning;
 use crate::node::{ClientAdmin, require_client_admin};
-use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
+use crate::views::{
+    OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, WithWarnings, rfc3339,
+};
 use crate::{AdminError, Node};
 
 /// The longest duration of a temporary override.
@@ -50,10 +53,17 @@ pub(crate) async fn apply_client_change(
     rule: &str,
     (change, request): (ClientChange, OverrideRequest),
     caller: Option<SocketAddr>,
-) -> Result<OverrideChange, AdminError> {
+) -> Result<WithWarnings<OverrideChange>, AdminError> {
     let (admin, limiter, now) = (require_client_admin(node)?, node.limiter(), node.now());
     let (rules, clients) = (limiter.rules(), limiter.clients());
-    let family = RuleFamily::find(&rules, rule)?;
+    let family = RuleFamily::find(&rules, rule).map_err(|error| {
+        match clients.limit_names().iter().any(|it| it == rule) {
+            true => AdminError::NotFound(format!(
+                "`{rule}` is not a rule: its limit comes with each call, so change it in the caller"
+            )),
+            false => error,
+        }
+    })?;
     let (rule, kind) = (family.rule, change.kind());
     let counts_money = admin.money_rule_names().contains(&rule.name);
     let target = ResetRequest {
@@ -65,7 +75,20 @@ pub(crate) async fn apply_client_change(
     let previous = clients.get(kind, client, now);
     let mut members = family.members.iter();
     let is_counted = members.any(|(index, _)| clients.has_usage(*index, key, now));
+    let mut warnings = Vec::new();
     let (limits, until) = if !change.is_removal() {
+        let name = request.client.as_deref();
+        if let Some(name) = name {
+            warnings = admin.check_name(rule, name, key).map_err(AdminError::Invalid)?;
+        }
+        if change == ClientChange::Ban
+            && let Some(conditions) = admin.rule_conditions(rule, name.unwrap_or_default())
+        {
+            warnings.push(format!(
+                "the ban denies only the requests that rule `{}` applies to ({conditions})",
+                rule.name
+            ));
+        }
         validate_override_client(admin, rule, &request, is_counted || previous.is_some())?;
         let retained = previous.as_ref().filter(|_| change == ClientChange::MergeLimits);
         let rules = (&family, counts_money);
@@ -100,6 +123,7 @@ pub(crate) async fn apply_client_change(
         new_override: Some((kind, written.clone())),
         ..SurveyQuery::default()
     };
+    warnings.extend(unreached_warning(&admin.unreachable_peers()));
     let (replies, saved) = tokio::join!(admin.query_peers(question), admin.save_overrides());
     saved?;
     let replies = replies.into_iter();
@@ -108,12 +132,13 @@ pub(crate) async fn apply_client_change(
         name: display_name.clone(),
         ..view(limiter, rule, record)
     };
-    Ok(OverrideChange {
+    let result = OverrideChange {
         current: show(&written),
         previous: previous.as_ref().map(show),
         is_counted,
         unaware: unconfirmed.map(|(replica, _)| replica.node.to_string()).collect(),
-    })
+    };
+    Ok(WithWarnings { result, warnings })
 }
 
 /// Lifts the operator ban of `target`, if there is one, and returns the client's key.
@@ -130,7 +155,7 @@ pub(crate) async fn lift_ban(
     };
     match apply_client_change(node, rule, (ClientChange::Unban, request), caller).await {
         Err(unsaved @ AdminError::Unavailable(_)) if node.client_admin().is_some() => Err(unsaved),
-        lifted => Ok(lifted.ok().map(|it| it.current.key)),
+        lifted => Ok(lifted.ok().map(|it| it.result.current.key)),
     }
 }
 

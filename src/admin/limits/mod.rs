@@ -5,13 +5,14 @@
 //! - `family`: a rule with its tiers.
 //! - `counter_rows`: scans the counter table, and maps rows to rules and clients.
 //! - `peer_state`: collects denials, names and requests in flight from the peers.
+//! - `peer_counters`: collects small counts and callers' limits from the peers.
 //! - `occupancy`: the usage of buckets, concurrency limits and queues.
 //!
 //! The endpoints:
 //!
 //! - `ranking`, `client_lookup`, `bans`: the most used limits, one client's limits, and the active bans.
 //! - `history`: recent denials and peaks.
-//! - `preview`, `client_overrides`: the dry run of a change, and changes for single clients.
+//! - `preview`, `client_overrides`, `reset`: the dry run of a change, and changes for single clients.
 //! - `usage_report`, `usage_rows`: the pages of a usage report, and its rows.
 
 pub(crate) mod bans;
@@ -21,8 +22,10 @@ pub(crate) mod counter_rows;
 mod family;
 pub(crate) mod history;
 mod occupancy;
+pub(crate) mod peer_counters;
 pub(crate) mod peer_state;
 pub(crate) mod preview;
 pub(crate) mod ranking;
+pub(crate) mod reset;
 pub(crate) mod usage_report;
 pub(crate) mod usage_rows;

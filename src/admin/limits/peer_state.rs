@@ -7,6 +7,7 @@ use weir_core::clients::{SurveyQuery, tier_id};
 use weir_core::decide::Limiter;
 use weir_core::{KeyHash, UnixMillis, Window};
 
+use super::peer_counters::PeerCounters;
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{NodeTraffic, TrafficView};
@@ -40,6 +41,7 @@ pub(crate) struct Survey {
     pub(crate) keys_matching_name: Vec<KeyHash>,
     pub(crate) responders: Vec<String>,
     pub(crate) unresponsive_peers: Vec<String>,
+    pub(crate) counters: PeerCounters,
     names: HashMap<KeyHash, String>,
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
-use weir_core::clients::{SurveyQuery, parent_rule_name};
+use weir_core::clients::{CounterQuery, SurveyQuery, is_request_rule, parent_rule_name};
 use weir_core::decide::Limiter;
 use weir_core::table::{RowRef, RowView};
 use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
@@ -12,6 +12,7 @@ use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 use super::counter_rows::{CounterTableScanner, RowOwner, RowOwnerIndex, net_hits, row_view};
 use super::family::RuleFamily;
 use super::occupancy::{Occupancy, limit_states};
+use super::peer_counters::PeerCounters;
 use super::peer_state::{ClusterLoad, DenialCounts, Survey};
 use super::usage_report;
 use crate::Node;
@@ -68,7 +69,18 @@ pub(crate) async fn rank_most_used_limits(
         top_key_count: u16::try_from(2 * max_rows).unwrap_or(u16::MAX),
         ..SurveyQuery::default()
     };
-    let mut survey = Survey::from_peers(&**node, question).await;
+    let has_service = node
+        .limiter()
+        .rules()
+        .iter()
+        .any(|(_, it)| is_request_rule(&it.name));
+    let (mut survey, counters) = tokio::join!(Survey::from_peers(&**node, question), async {
+        match has_service {
+            true => PeerCounters::fetch(&**node, CounterQuery::MostUsed).await,
+            false => PeerCounters::default(),
+        }
+    });
+    survey.counters = counters;
     let scanned = scanner.run(node, move |limiter, now| {
         survey.add_local_state(limiter, now);
         let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order));
@@ -95,6 +107,9 @@ pub(crate) async fn rank_most_used_limits(
         let key = client.map(|(_, key)| key).or(row.map(|(_, row)| row.key.key));
         view.name = key.and_then(|key| survey.name(limiter, key));
         if !is_limit_superseded(&**node, client, &view) {
+            if let Some((_, row)) = row {
+                survey.counters.complete(limiter, &row.key, &mut view);
+            }
             let ranked = RankedView {
                 counted: view,
                 shadow: entry.is_shadow,
@@ -146,6 +161,9 @@ fn top_windows(
     let (rules, counters) = (limiter.rules(), limiter.counters());
     let owners = RowOwnerIndex::new(limiter, &rules);
     let limit_of = |owner: &RowOwner<'_>, row: &RowView| {
+        if is_request_rule(&owner.rule.name) {
+            return survey.counters.stated_limits(limiter, &row.key).pop_last();
+        }
         // A request to the rate limit service can specify its own limit, which is stored in the row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
         let clients = limiter.clients();

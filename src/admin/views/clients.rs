@@ -64,6 +64,9 @@ pub struct ClientReport {
     /// Other conditions that affect the client's next request.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// Whether the next request can be denied even if all `windows` admit it. `notes` has the reasons.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// The body of `PUT` and `PATCH /v1/limits/RULE/client`, and of `POST /v1/limits/RULE/ban`.
@@ -113,6 +116,17 @@ pub struct OverrideChange {
     pub is_counted: bool,
     /// The live nodes that have not confirmed the change.
     pub unaware: Vec<String>,
+}
+
+/// The response to a reset, a ban or another change for one client.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct WithWarnings<T> {
+    /// The result of the change.
+    #[serde(flatten)]
+    pub result: T,
+    /// The reasons why the change may not have the intended effect. Versions up to 0.5.0 omit this field.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// The response to `GET /v1/overrides`.

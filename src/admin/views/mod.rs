@@ -19,7 +19,7 @@ use weir_core::UnixMillis;
 pub use bans::{BanView, BansView, UnbanView};
 pub use clients::{
     ClientReport, ClusterRanking, ClusterRow, GapView, NodeTraffic, OverrideChange, OverrideRequest,
-    OverrideView, OverridesView, TrafficView, UnitsView, UsagePage, UsageRow,
+    OverrideView, OverridesView, TrafficView, UnitsView, UsagePage, UsageRow, WithWarnings,
 };
 pub use cluster::{
     DnsNameView, ForgetView, HandoffView, MemberView, ModeView, PeersView, RosterView, SelfView, ShareView,

@@ -12,7 +12,7 @@ use weir_core::{
 };
 
 /// The separator between the parts of a combined key in its name.
-const KEY_PART_SEPARATOR: &str = " + ";
+pub(super) const KEY_PART_SEPARATOR: &str = " + ";
 
 /// Calls `visit` with each identity that `name` can stand for under `rule`, the most likely first.
 pub(crate) fn for_each_identity(
@@ -100,7 +100,7 @@ fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }
 
-fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
+pub(super) fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
     let name = text.strip_prefix("consumer ").unwrap_or(text);
     let name = name.split(", credential ").next()?;
     config.consumers.iter().find(|consumer| consumer.name == name)

@@ -8,16 +8,20 @@ use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, U
 use weir_admin::{AdminError, ClientAdmin, Node as _, ReportCompleteness, TierSelection};
 use weir_cluster::SurveyReply;
 use weir_core::clients::{
-    ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, parent_rule_name, tier_id,
+    ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, is_request_rule, named_limit_entries,
+    parent_rule_name, tier_id,
 };
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
-use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, PartOrder, Period, Rule, Window};
+use weir_core::{
+    CountBy, Hits, Identity, IdentityHasher, KeyHash, LimitKind, PartOrder, Period, Rule, Window,
+};
+use weir_node::peers::{NodeState, current_peers, departed, incarnation};
 use weir_ratelimit_service::{ClientLookup, ClientLookupError};
 
-use super::client_names;
 use super::node::NodeParts;
 use super::snapshots::save_error;
+use super::{client_names, name_coverage};
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,7 +29,12 @@ const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
 #[async_trait]
 impl ClientAdmin for NodeParts {
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
-        self.keys_in_order(rule, name, self.part_order(rule, name))
+        let mut keys = self.keys_in_order(rule, name, self.part_order(rule, name));
+        if is_request_rule(&rule.name) {
+            let names = self.limiter.clients().limit_names();
+            keys.extend(names.iter().map(|limit| self.named_limit_key(limit, name)));
+        }
+        keys
     }
 
     fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
@@ -42,6 +51,44 @@ impl ClientAdmin for NodeParts {
             (None, Some(name)) => self.key_for_client_name(rule, name),
             (None, None) => self.key_via_ratelimit_service(rule, None),
         }
+    }
+
+    fn named_limit_key(&self, name: &str, key: &str) -> KeyHash {
+        let hasher = IdentityHasher::new(self.config.load().identity_key());
+        hasher.hash(&Identity::Descriptor(&named_limit_entries(name, key.to_owned())))
+    }
+
+    fn check_name(&self, rule: &Rule, name: &str, key: KeyHash) -> Result<Vec<String>, String> {
+        let members = self.rule_and_its_tiers(rule);
+        // An operator ban counts as usage, but does not show that any request has had this key.
+        let is_counted = members.iter().any(|(index, _)| {
+            let charge = Charge {
+                rule: *index,
+                key,
+                hits: Hits::ONE,
+            };
+            let states = self.limiter.peek(&[charge], self.now()).windows;
+            states.iter().any(|it| !it.is_ban() && it.remaining < it.limit)
+        });
+        name_coverage::check_name(&self.config.load(), rule, name, key, is_counted)
+    }
+
+    fn rule_conditions(&self, rule: &Rule, name: &str) -> Option<String> {
+        name_coverage::rule_conditions(&self.config.load(), rule, name)
+    }
+
+    fn unchecked_rules(&self, name: &str, checked: &[&str]) -> Vec<String> {
+        name_coverage::unchecked_rules(&self.config.load(), name, checked)
+    }
+
+    fn unreachable_peers(&self) -> Vec<String> {
+        let departed = departed(&self.cluster.members());
+        let peers = current_peers(&incarnation(&self.replica), &self.peers().peers, &departed);
+        peers
+            .into_iter()
+            .filter(|it| it.state == NodeState::Dead)
+            .map(|it| it.node_id)
+            .collect()
     }
 
     fn configured_client_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {

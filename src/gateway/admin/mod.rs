@@ -3,6 +3,7 @@
 //! - `node`: implements [`weir_admin::Node`], including readiness. Start here.
 //! - `limits`: shows rules, and changes their limits.
 //! - `clients`, `client_names`: commands about single clients, and the keys behind their names.
+//! - `name_coverage`: the requests that a name stands for.
 //! - `roster`: the members and shares of bounded mode.
 //! - `usage_reports`: the completeness of usage reports.
 //! - `snapshots`: periodic snapshots, and those that confirm a change.
@@ -13,6 +14,7 @@ mod clients;
 pub(crate) mod limit_metrics;
 mod limits;
 mod metrics;
+mod name_coverage;
 pub(crate) mod node;
 pub(crate) mod occupancy_metrics;
 mod roster;

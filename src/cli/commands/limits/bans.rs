@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use http::Method;
-use weir_admin::views::{BansView, ResetRequest, UnbanView};
+use weir_admin::views::{BansView, ResetRequest, UnbanView, WithWarnings};
 use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::sanitize;
 
@@ -31,14 +31,14 @@ pub(super) async fn lift_ban(
     client: ResetRequest,
 ) -> anyhow::Result<()> {
     let path = format!("{}/unban", rule_path(rule));
-    let view: UnbanView = node.call(Method::POST, &path, Some(client)).await?;
+    let view: WithWarnings<UnbanView> = node.call(Method::POST, &path, Some(client)).await?;
     let lifted = format!(
         "{}: ban lifted. The client's usage is unchanged; `weir limits reset` clears it\n",
-        sanitize(&view.rule)
+        sanitize(&view.result.rule)
     );
     let failure =
         "nothing changed, because this client is not banned: check the name with `weir limits bans`";
-    let outcome = view.was_banned.then_some(lifted).ok_or((rule, failure));
+    let outcome = view.result.was_banned.then_some(lifted).ok_or((rule, failure));
     print_change_outcome(args, &view, outcome)
 }
 

@@ -1,11 +1,11 @@
 //! The commands that change or list the runtime limits of single clients, and `weir limits ban`.
 
 use http::Method;
-use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
+use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, WithWarnings};
 use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{print_text_or_json, rule_path, truncated_table};
+use super::format::{print_text_or_json, print_warnings, rule_path, truncated_table};
 use super::units::RuleUnits;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::print_err;
@@ -23,9 +23,10 @@ pub(super) async fn change(
 ) -> anyhow::Result<()> {
     let endpoint = if method == Method::POST { "ban" } else { "client" };
     let path = format!("{}/{endpoint}", rule_path(rule));
-    let change = send_override_request(node, method, &path, Some(request)).await?;
+    let response = send_override_request(node, method, &path, Some(request)).await?;
+    let change = &response.result;
     let (current, name) = (&change.current, display_name(&change.current));
-    print_text_or_json(args, &change, || match current.windows.is_empty() {
+    print_text_or_json(args, &response, || match current.windows.is_empty() {
         true => format!("{}: {name} is banned{}\n", current.rule, expiry_suffix(current)),
         false => format!(
             "{}: {name} has {}{}\n",
@@ -35,7 +36,9 @@ pub(super) async fn change(
         ),
     })?;
     if !change.is_counted {
-        print_err("note: this client has no usage yet; `weir limits top` shows the names of active clients");
+        print_err(
+            "note: this node has no counts of this client; `weir limits top` shows the names of active clients",
+        );
     }
     let previous = change.previous.as_ref();
     if let Some(previous) = previous.filter(|it| !it.windows.is_empty() && current.until.is_some()) {
@@ -44,7 +47,7 @@ pub(super) async fn change(
             "note: the previous client limit ({limits}) will not be restored when this one expires"
         ));
     }
-    require_peer_confirmation(&change)
+    require_peer_confirmation(&response)
 }
 
 /// Removes the limits of a client.
@@ -61,7 +64,7 @@ pub(super) async fn unset_client_override(
         .finish();
     let path = format!("{}/client?{query}", rule_path(rule));
     let change = send_override_request(node, Method::DELETE, &path, None).await?;
-    let (rule, name) = (&change.current.rule, display_name(&change.current));
+    let (rule, name) = (&change.result.current.rule, display_name(&change.result.current));
     print_text_or_json(args, &change, || {
         format!("{rule}: {name} has the limits of its plan again\n")
     })?;
@@ -102,13 +105,15 @@ async fn send_override_request(
     method: Method,
     path: &str,
     body: Option<OverrideRequest>,
-) -> anyhow::Result<OverrideChange> {
+) -> anyhow::Result<WithWarnings<OverrideChange>> {
     let response = node.send(method, path, body).await?;
     anyhow::ensure!(!is_unknown_path(&response), unsupported(FEATURE_NAME));
     weir_client::http::require_ok(&response)?.json()
 }
 
-fn require_peer_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
+fn require_peer_confirmation(response: &WithWarnings<OverrideChange>) -> anyhow::Result<()> {
+    print_warnings(&response.warnings);
+    let change = &response.result;
     anyhow::ensure!(
         change.unaware.is_empty(),
         "the change is stored, but these nodes have not confirmed it: {}. They apply it once they are reachable and upgraded; `weir status` shows if one cannot save it",

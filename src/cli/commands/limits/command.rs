@@ -3,7 +3,7 @@
 use http::Method;
 use weir_admin::views::{
     ClientWithDenials, DryRunView, LimitsView, OverrideRequest, ResetRequest, ResetView, RuleView,
-    WindowsRequest,
+    WindowsRequest, WithWarnings,
 };
 use weir_client::admin::unsupported;
 
@@ -145,9 +145,12 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         LimitsCommand::Reset { rule, client, key } => {
             let path = format!("{}/reset", rule_path(&rule));
             let target = ResetRequest { client, key };
-            let reset: ResetView = node.call(Method::POST, &path, Some(target)).await?;
+            let reset: WithWarnings<ResetView> = node.call(Method::POST, &path, Some(target)).await?;
             let failure = "nothing changed, because no usage is recorded under this name: check it with `weir limits top`";
-            let outcome = reset.is_counted.then(|| format_reset(&reset, units));
+            let outcome = reset
+                .result
+                .is_counted
+                .then(|| format_reset(&reset.result, units));
             print_change_outcome(args, &reset, outcome.ok_or((&*rule, failure)))
         }
     }

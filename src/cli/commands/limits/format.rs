@@ -4,12 +4,12 @@ use std::fmt::Display;
 
 use comfy_table::Table;
 use serde::Serialize;
-use weir_admin::views::LimitView;
+use weir_admin::views::{LimitView, WithWarnings};
 use weir_core::text::sanitize;
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::RuleUnits;
-use crate::output::{print, print_json};
+use crate::output::{print, print_err, print_json};
 use crate::terminal::table_text;
 
 pub(super) fn print_text_or_json(
@@ -28,12 +28,19 @@ pub(super) fn print_text_or_json(
 /// reason, which are returned as an error.
 pub(super) fn print_change_outcome(
     args: &LimitsArgs,
-    response: &impl Serialize,
+    response: &WithWarnings<impl Serialize>,
     outcome: Result<String, (&str, &str)>,
 ) -> anyhow::Result<()> {
     print_text_or_json(args, response, || outcome.clone().unwrap_or_default())?;
+    print_warnings(&response.warnings);
     outcome.map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))?;
     Ok(())
+}
+
+pub(super) fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        print_err(format_args!("warning: {}", sanitize(warning)));
+    }
 }
 
 /// Returns the admin API path of a rule, with its name percent-encoded.

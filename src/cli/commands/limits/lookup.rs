@@ -21,7 +21,10 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
     let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
     let blockers = view.windows.iter().filter(|it| !it.admits && !it.shadow);
     let Some(blocker) = blockers.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
-        return format!("The next request from {name} will be admitted.");
+        return match view.is_partial {
+            true => format!("None of the limits below denies the next request from {name}."),
+            false => format!("The next request from {name} will be admitted."),
+        };
     };
     let rule = sanitize(blocker.counted.rule.as_deref().unwrap_or("?"));
     let key = key_label(view, &blocker.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
@@ -61,9 +64,14 @@ pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
         return format!("{}\n", describe_next_request_outcome(view));
     }
     if view.windows.is_empty() {
+        let notes: String = view
+            .notes
+            .iter()
+            .map(|it| sanitize(it).into_owned() + "\n")
+            .collect();
         return format!(
             "{name}: no active counters for this client. Run `weir limits top` to see the client names \
-             that rules use\n"
+             that rules use\n{notes}"
         );
     }
     let overrides = view.overrides.iter().map(|it| {

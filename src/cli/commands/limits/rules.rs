@@ -83,6 +83,9 @@ pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
 pub(super) fn format_reset(view: &ResetView, units: &RuleUnits) -> String {
     let left = |it: &ResetWindowView| format_amount(units, &view.rule, (it.remaining, it.limit), &it.period);
     let left: Vec<_> = view.windows.iter().map(left).collect();
+    if left.is_empty() {
+        return format!("{}: reset\n", view.rule);
+    }
     format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
 }
 
