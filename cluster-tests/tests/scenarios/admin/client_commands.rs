@@ -15,7 +15,7 @@ const JWTS_BY_PLAN: [&str; 2] = [
 ];
 
 /// The consumer configuration. Each consumer's API key equals its name.
-const CONSUMERS_YAML: &str = "
+pub(super) const CONSUMERS_YAML: &str = "
 consumers:
 - {name: acme, keys: 'sha256:822b33ad87c148a0a20a5ba7cd5ebcaa68d36a18e7aad165554903f52ca82757', groups: [red, paid]}
 - {name: globex, keys: 'sha256:5bc1a08d28e40fe79ca3ecb077b3bd14ff00df9bad0c4a0d74ecd0805ecf0b1f', groups: blue}
@@ -82,7 +82,7 @@ async fn start_cluster(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Clus
 }
 
 /// Runs `weir` against `node`. Returns its output, or its error message.
-async fn run_weir(node: &Node, args: &[&str]) -> Result<String, String> {
+pub(super) async fn run_weir(node: &Node, args: &[&str]) -> Result<String, String> {
     let output = binary::run_weir_with_admin(node.admin_address(), args).await;
     let text = |bytes| String::from_utf8(bytes).expect("the output is text");
     output
@@ -354,7 +354,7 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
         assert!(error.contains(problem), "{command:?}: {error}");
     }
     wait_until("a small count of a long window arrives", DEADLINE, async || {
-        let shown = run_weir(a, &["limits", "show", "globex"]).await?;
+        let shown = run_weir(a, &["limits", "top"]).await?;
         shown.contains(" 1 of 1000000/year").then_some(()).ok_or(shown)
     })
     .await;

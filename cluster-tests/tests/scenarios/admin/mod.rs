@@ -4,11 +4,13 @@
 //! - `sync_mode`: switching the sync mode.
 //! - `runtime_limits`: changing and resetting limits.
 //! - `client_commands`: the commands about single clients.
+//! - `command_claims`: their claims against generated traffic.
 //! - `usage_reports`: usage reports.
 //! - `usage_reports_generated`: usage reports under generated schedules.
 //! - `redaction`: no secrets in any output.
 
 mod client_commands;
+mod command_claims;
 mod redaction;
 mod runtime_limits;
 mod status;
