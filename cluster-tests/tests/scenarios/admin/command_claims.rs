@@ -85,7 +85,7 @@ impl Truth {
     }
 
     fn demand(&self) -> u64 {
-        self.admitted + self.denied_by_limit
+        self.admitted + self.denied_by_limit + self.denied_by_ban
     }
 }
 
