@@ -3,6 +3,10 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use regex_syntax::ParserBuilder;
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
+
 use super::{decode_octet, is_punctuation, push_decoded};
 
 /// A way to compare normalized paths. Two paths are equal if they have the same [folded](Self::fold) form.
@@ -44,8 +48,7 @@ impl PathComparison {
     /// Returns a regular expression for the folded forms of the paths that `regex` describes.
     #[must_use]
     pub fn fold_regex(self, regex: &str) -> String {
-        let needs_flag = self.ignores_case && !regex.starts_with("(?i)");
-        let mut folded = String::from(if needs_flag { "(?i)" } else { "" });
+        let mut folded = String::new();
         let mut rest = regex;
         while let Some((before, after)) = rest.split_once('%').filter(|_| self.decodes) {
             match decode_octet(after.as_bytes()) {
@@ -56,7 +59,51 @@ impl PathComparison {
             }
             rest = after;
         }
-        folded + rest
+        folded += rest;
+        if self.ignores_case && !folded.starts_with("(?i)") {
+            if let Ok(ast) = Parser::new().parse(&folded) {
+                list_class_members(&ast, &mut folded);
+            }
+            folded.insert_str(0, "(?i)");
+        }
+        folded
+    }
+}
+
+/// Replaces the classes of `regex` that exclude letters by a list of their members. Under `(?i)`, `[^A-Z]` would also exclude
+/// lowercase letters. Works backward, so that the positions in `ast` stay valid.
+fn list_class_members(ast: &Ast, regex: &mut String) {
+    match ast {
+        Ast::Concat(concat) => concat
+            .asts
+            .iter()
+            .rev()
+            .for_each(|ast| list_class_members(ast, regex)),
+        Ast::Alternation(choice) => choice
+            .asts
+            .iter()
+            .rev()
+            .for_each(|ast| list_class_members(ast, regex)),
+        Ast::Group(group) => list_class_members(&group.ast, regex),
+        Ast::Repetition(repetition) => list_class_members(&repetition.ast, regex),
+        Ast::ClassBracketed(class) => {
+            let span = class.span.start.offset..class.span.end.offset;
+            let parse = |text: &str| {
+                ParserBuilder::new()
+                    .unicode(false)
+                    .utf8(false)
+                    .build()
+                    .parse(text)
+                    .ok()
+            };
+            let written = &regex[span.clone()];
+            if let Some(members) = parse(written)
+                && parse(&format!("(?i){members}")) != parse(&format!("(?i){written}"))
+            {
+                regex.replace_range(span, &members.to_string());
+            }
+        }
+        _ => {}
     }
 }
 
@@ -84,5 +131,50 @@ pub fn toggle_trailing_slash(path: &str) -> Option<Cow<'_, str>> {
         Some("") => None,
         Some(bare) => Some(Cow::Borrowed(bare)),
         None => Some(Cow::Owned([path, "/"].concat())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Pattern;
+
+    #[test]
+    fn a_folded_regex_matches_exactly_the_paths_with_a_matching_spelling() {
+        let comparison = PathComparison {
+            decodes: true,
+            ignores_case: true,
+        };
+        let classes = [
+            "a",
+            "[^/]",
+            "[^A-Z]",
+            "[^a-z]",
+            "[^aA]",
+            "[[:^upper:]]",
+            r"[\w--a]",
+            "([^a]|1)+",
+        ];
+        let letters = ["aA", "bB", "1", "/"];
+        for regex in classes
+            .iter()
+            .flat_map(|first| classes.map(|second| format!("{first}{second}")))
+        {
+            let written = Pattern::try_new(&regex).unwrap();
+            let folded = Pattern::try_new(&comparison.fold_regex(&regex)).unwrap();
+            for (first, second) in letters
+                .iter()
+                .flat_map(|first| letters.map(|second| (first, second)))
+            {
+                let spellings =
+                    Vec::from_iter(first.bytes().flat_map(|a| second.bytes().map(move |b| [a, b])));
+                let expected = spellings.iter().any(|path| written.matches(path));
+                assert_eq!(
+                    folded.matches(&spellings[0]),
+                    expected,
+                    "{regex}: {first} {second}"
+                );
+            }
+        }
     }
 }
