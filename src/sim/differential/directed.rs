@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::check::{AccuracyStats, check};
 use super::model::{Limit, LimitType};
-use super::run::simulate;
+use super::run::{ReplyKind, simulate};
 use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 
 const SITUATION_STARTS_AT: Duration = Duration::from_secs(7);
@@ -92,4 +92,17 @@ fn the_slots_of_a_crashed_node_cause_no_ban() {
         }
         scenario.assert_guarantees();
     }
+}
+
+#[test]
+fn the_hits_that_a_client_inherits_in_a_full_table_cause_no_ban() {
+    let mut scenario = Scenario::three_nodes(Situation::FullTable, &[0], LimitType::Fixed, 8);
+    scenario.initial_node_count = 1;
+    scenario.rules[0].ban_duration = Some(600 * SECOND);
+    for client in 0..4_000 {
+        scenario.add_burst(client.into(), 0, SITUATION_STARTS_AT + client * MS);
+    }
+    let replies = simulate(&scenario).replies;
+    assert!(replies.iter().any(|reply| reply.kind == ReplyKind::Denied(0)));
+    assert!(replies.iter().all(|reply| reply.kind != ReplyKind::Banned));
 }

@@ -84,10 +84,7 @@ impl Limiter {
         else {
             return;
         };
-        if registers.mode != SyncMode::Local
-            && self.counters.is_recovering_from_fault(now)
-            && !denier.is_some_and(|state| self.is_excess_despite_fault(table, state, charge, now))
-        {
+        if !denier.is_some_and(|state| self.is_own_excess(table, state, charge, registers.mode, now)) {
             return;
         }
         let row = self.row_key_for(&ban.denial_counting_window, charge, now);
@@ -108,29 +105,35 @@ impl Limiter {
         }
     }
 
-    /// Returns whether the admitted hits alone leave no room for `charge` in the window of `state`. A fault can withhold leases
-    /// and holds, but adds no hits.
-    fn is_excess_despite_fault(
+    /// Returns whether the denial by `state` is certainly the client's own excess.
+    fn is_own_excess(
         &self,
         table: &RuleTable,
         state: &WindowState,
         charge: &Charge,
+        mode: SyncMode,
         now: UnixMillis,
     ) -> bool {
-        let entry = table
-            .windows(charge.rule)
+        let follows_fault = mode != SyncMode::Local && self.counters.is_recovering_from_fault(now);
+        let mut windows = table.windows(charge.rule).iter();
+        let Some(entry) = windows.find(|entry| state.is_window() && entry.period == state.period) else {
+            return !follows_fault;
+        };
+        let row = self.row_key_for(entry, charge, now);
+        let previous = self.row_key_for(entry, charge, UnixMillis(row.window.start.0.saturating_sub(1)));
+        if [row, previous]
             .iter()
-            .find(|entry| entry.period == state.period);
-        entry.filter(|_| state.is_window()).is_some_and(|entry| {
-            let admitted = if entry.has_refunds || now.since(state.window.start) < DELAYED_REQUESTS_TIME {
-                0
-            } else {
-                self.counters
-                    .counts_of(&self.row_key_for(entry, charge, now))
-                    .total()
-            };
-            admitted + u64::from(charge.hits.get()) > state.limit
-        })
+            .any(|row| self.counters.may_include_other_keys(row))
+        {
+            return false;
+        }
+        // A fault can withhold leases and holds, but adds no hits.
+        let admitted = if entry.has_refunds || now.since(state.window.start) < DELAYED_REQUESTS_TIME {
+            0
+        } else {
+            self.counters.counts_of(&row).total()
+        };
+        !follows_fault || admitted + u64::from(charge.hits.get()) > state.limit
     }
 
     /// Raises the `Retry-After` of a denial to the time at which all limits of `charges` have room.

@@ -60,6 +60,12 @@ impl CounterTable {
         self.counts_of(key).peers.max(0).cast_unsigned()
     }
 
+    /// Returns whether the count of a row can include the hits of other clients, because the table has overflowed.
+    pub(crate) fn may_include_other_keys(&self, key: &RowKey) -> bool {
+        let group = self.find_group(key.rule, key.window);
+        group.is_some_and(|group| group.may_inherit_from_other_keys(group.fingerprint(key.key)))
+    }
+
     /// Returns the number of refunded hits of a row.
     pub(crate) fn refunded_hits(&self, key: &RowKey) -> u64 {
         if !self.is_refundable(key.rule) {

@@ -77,8 +77,12 @@ impl EvictedCounts {
 
     /// Returns at least the highest count that was ever recorded for the key.
     pub(crate) fn count_upper_bound(&self, fingerprint: u128) -> u64 {
-        let recorded = self.recorded_count(fingerprint);
-        recorded.max(decode(self.bucket_and_tag(fingerprint).0.floor.load(SeqCst)))
+        self.recorded_count(fingerprint).max(self.floor(fingerprint))
+    }
+
+    /// Returns the count that the key inherits from the other keys of its bucket.
+    pub(crate) fn floor(&self, fingerprint: u128) -> u64 {
+        decode(self.bucket_and_tag(fingerprint).0.floor.load(SeqCst))
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "parts of the fingerprint")]

@@ -103,6 +103,12 @@ impl RowGroup {
         counts
     }
 
+    pub(crate) fn may_inherit_from_other_keys(&self, fingerprint: u128) -> bool {
+        self.evicted_counts
+            .get()
+            .is_some_and(|evicted| evicted.floor(fingerprint) > 0)
+    }
+
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
     pub(crate) fn record_evicted(&self, fingerprint: u128, counts: RowCounts) -> bool {
         let hits = match self.rule.companion_row_kind() {
