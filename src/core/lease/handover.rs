@@ -36,7 +36,7 @@ impl Leases {
             self.health.record_lag(now.wall);
         }
         // A departing node announces that it lags, so all peers replace it at once and none waits for it.
-        let condition = if self.pools.is_leaving {
+        let condition = if self.peers.is_leaving {
             NodeHealth::Lagging
         } else {
             condition

@@ -189,6 +189,11 @@ impl Leases {
         };
         let cx = &mut self.peers.context(known.counters, now);
         match message {
+            LeaseMessage::PoolReport(report) if report.is_for_standby() => {
+                self.pools
+                    .standby_slots
+                    .handle_report(cx, known.origins, from, pool, &report);
+            }
             LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
             // The arbiter may have reassigned the slots or tokens during the stall, so they are requested again.
             LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining_socket(now.monotonic) => {}
@@ -233,9 +238,11 @@ impl Leases {
         self.pools.send_urgent_reports(cx);
     }
 
-    /// Reports this node's costs and saves its bucket levels before it shuts down.
-    pub(super) fn handle_local_leave(&mut self, counters: &Counters, now: Now) {
-        let cx = &mut self.peers.context(counters, now);
+    /// Reports this node's costs, saves its bucket levels and passes on the slots of its peers before it shuts down.
+    pub(super) fn handle_local_leave(&mut self, known: KnownState<'_>, now: Now) {
+        self.peers.is_leaving = true;
+        let cx = &mut self.peers.context(known.counters, now);
+        self.pools.pass_on_slots(cx, known.origins);
         self.pools.handle_shutdown(cx);
     }
 
@@ -325,7 +332,7 @@ impl Leases {
             self.reevaluate_all_leases(known.counters, now);
         }
         let cx = &mut self.peers.context(known.counters, now);
-        self.pools.apply_bucket_changes(cx);
+        self.pools.apply_bucket_changes(cx, &mut self.level_rewrites);
         for _ in 0..LOOPBACK_ROUNDS_MAX {
             for (key, message) in std::mem::take(&mut self.peers.loopback_messages) {
                 self.handle_message(known, LOCAL, key, message, now);

@@ -30,8 +30,6 @@ use scenario::{Event, FaultClass, SECOND, Scenario, Situation};
 
 const SEED_COUNT: u64 = 600;
 const COMBINED_SEED_COUNT: usize = 150;
-/// A combined scenario in which the waits of a slow node time out under a rule with a ban.
-const SLOW_NODE_BAN_SEED: u64 = 1_498;
 /// Seeds that reach rare cases. The default run includes them too.
 const RARE_SEEDS: [u64; 9] = [
     2_015,   // holds that a full table forgets
@@ -43,6 +41,20 @@ const RARE_SEEDS: [u64; 9] = [
     501_584, // the costs of a node that starts several terms
     502_160, // a slow arbiter's grant to itself
     511_193, // an idle node's former limit of a client
+];
+const RARE_COMBINED_SEEDS: &[u64] = &[
+    319,     // the standby of a stalled arbiter restarts
+    1_498,   // the waits of a slow node time out under a rule with a ban
+    700_022, // unreported tokens at a switch to local mode
+    700_112, // the unused slots of a departing node
+    700_118, // a departing arbiter's withdrawal is lost
+    701_190, // a node with holds leaves in local mode
+    701_329, // the arbiter restarts while its successor is stalled
+    702_274, // the arbiter restarts while a holder is stalled
+    710_434, // a level overtakes the grant that preceded it
+    710_537, // an idle node's level at a switch to local mode
+    712_076, // a new rate and a new arbiter in local mode
+    712_323, // a reply for the rate before a change
 ];
 
 fn seeds() -> Range<u64> {
@@ -108,10 +120,12 @@ fn combined_events_cost_no_more_than_the_fault_among_them() {
     };
     let mut stats = AccuracyStats::default();
     let mut failed = Vec::new();
-    for seed in seeds()
-        .take(count)
-        .chain((count == COMBINED_SEED_COUNT).then_some(SLOW_NODE_BAN_SEED))
-    {
+    for seed in seeds().take(count).chain(
+        RARE_COMBINED_SEEDS
+            .iter()
+            .copied()
+            .filter(|_| count == COMBINED_SEED_COUNT),
+    ) {
         let mut scenario = Scenario::generate_combined(seed);
         let run = run::simulate(&scenario);
         scenario.change_interval.clone_from(&run.change_interval);

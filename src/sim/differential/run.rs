@@ -266,7 +266,7 @@ impl<'s> Runner<'s> {
         }
         self.record_findings();
         let replies = self.world.waits.decisions.iter().map(|(id, at, decision)| Reply {
-            request: self.requests[*id],
+            request: self.with_actual_duration(self.requests[*id], *at),
             at: *at,
             kind: match decision.denier() {
                 None => ReplyKind::Admitted,
@@ -290,6 +290,18 @@ impl<'s> Runner<'s> {
             arbiter_changes: self.arbiter_changes,
             datagram_count: self.world.datagrams_sent(),
         }
+    }
+
+    /// Extends a request that is decided at `at` until its node has the CPU to send the response.
+    fn with_actual_duration(&self, mut request: Arrival, at: Duration) -> Arrival {
+        if matches!(
+            self.scenario.situation,
+            Situation::SlowNode | Situation::SlowCluster
+        ) {
+            request.duration =
+                build_cpu(self.scenario, request.node).next_run_time(at + request.duration) - at;
+        }
+        request
     }
 
     fn record_findings(&mut self) {

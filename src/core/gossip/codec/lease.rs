@@ -10,8 +10,8 @@ use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, TokenHolds};
 use crate::replica::ReplicaId;
 
 /// The maximum size of the lease header in bytes, excluding [`super::frame_bytes`] and the messages. The header has two
-/// timestamps, followed by either the padding length or the sender's health and its method of assigning keys to arbiters.
-pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
+/// timestamps, followed by either the padding length or the sender's health, its arbiter layout and the mark of its departure.
+pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 5;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
@@ -154,6 +154,8 @@ pub(crate) struct LeaseFrame {
     pub(crate) sender_health: Option<NodeHealth>,
     /// The sender's arbiter layout. Sent only together with `sender_health`.
     pub(crate) layout: ArbiterLayout,
+    /// Whether the sender has finished its requests and is shutting down. Sent only together with `sender_health`.
+    pub(crate) is_sender_leaving: bool,
     /// Bytes that test whether the path carries large datagrams.
     pub(crate) padding_bytes: usize,
 }
@@ -299,24 +301,28 @@ fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
         });
         let refunds: Vec<WireRefunds> = refunds.collect();
         padding.push(condition as u8);
-        if frame.layout != ArbiterLayout::default() || !refunds.is_empty() {
+        let has_list = !refunds.is_empty() || frame.is_sender_leaving;
+        if frame.layout != ArbiterLayout::default() || has_list {
             padding.push(frame.layout.0);
         }
-        if !refunds.is_empty() {
+        if has_list {
             wire::encode_into(&refunds, &mut padding);
         }
+        padding.extend(frame.is_sender_leaving.then_some(1));
     }
     padding.resize(frame.padding_bytes.max(padding.len()), 0);
     padding
 }
 
-/// Adds the refunds in the `padding` of a frame to its reports.
-fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
+/// Adds the refunds in the `padding` of a frame to its reports, and reads the mark of a departure that follows them.
+fn decode_padding(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
     let list = padding.get(2..);
     let Some(list) = list.filter(|list| frame.sender_health.is_some() && !list.is_empty()) else {
         return Ok(());
     };
-    for (index, pending, refunded) in wire::decode_prefix::<Vec<WireRefunds>>(list)? {
+    let (refunds, length) = wire::decode_prefix::<Vec<WireRefunds>>(list)?;
+    frame.is_sender_leaving = list.get(length) == Some(&1);
+    for (index, pending, refunded) in refunds {
         let at = usize::try_from(index).ok();
         match at.and_then(|at| frame.messages.get_mut(at)) {
             Some((_, LeaseMessage::PoolReport(report))) => {
@@ -368,9 +374,10 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
             _ => None,
         },
         layout: ArbiterLayout(frame.padding.get(1).copied().unwrap_or(0)),
+        is_sender_leaving: false,
         padding_bytes: frame.padding.len(),
     };
-    decode_refunds(&frame.padding, &mut decoded)?;
+    decode_padding(&frame.padding, &mut decoded)?;
     Ok(decoded)
 }
 
@@ -404,6 +411,7 @@ mod tests {
             messages,
             sender_health: None,
             layout: ArbiterLayout::default(),
+            is_sender_leaving: false,
             padding_bytes: 0,
         }
     }
@@ -523,6 +531,27 @@ mod tests {
             decode_leases(&bytes),
             Err(FrameError::Bounds("refunds"))
         ));
+    }
+
+    #[test]
+    fn the_mark_of_a_departure_follows_the_refunds() {
+        for (is_sender_leaving, padding_bytes, tail) in [
+            (true, 0, &[4, 3, 0, 0, 1][..]),
+            (true, 5, &[5, 3, 0, 0, 1, 0]),
+            (false, 4, &[4, 3, 0, 0, 0]),
+        ] {
+            let bytes = encode_leases(&LeaseFrame {
+                sender_health: Some(NodeHealth::Lagging),
+                is_sender_leaving,
+                padding_bytes,
+                ..build_lease_frame(Vec::new())
+            });
+            assert!(bytes.ends_with(tail));
+            assert_eq!(
+                decode_leases(&bytes).unwrap().is_sender_leaving,
+                is_sender_leaving
+            );
+        }
     }
 
     #[test]

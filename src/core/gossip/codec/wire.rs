@@ -148,9 +148,9 @@ pub(super) fn decode_exact<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError>
     }
 }
 
-/// Reads the start of `bytes`, and ignores the rest.
-pub(super) fn decode_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
-    Ok(bincode::decode_from_slice(bytes, wire_config())?.0)
+/// Reads the start of `bytes`, and returns it with its length.
+pub(super) fn decode_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<(W, usize), FrameError> {
+    Ok(bincode::decode_from_slice(bytes, wire_config())?)
 }
 
 /// Converts `frame` to version 1; `None` if it has more than one delta, or transfers.

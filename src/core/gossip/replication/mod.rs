@@ -274,7 +274,8 @@ impl Replication {
     /// Starts leaving the cluster: pushes all unsent rows, including held-back ones, and stops requesting and granting tokens.
     /// Every timeout then asks the peers how much of the local log they hold, until [`Replication::is_acknowledged`].
     pub fn handle_leave(&mut self, now: Now) {
-        self.leases.handle_local_leave(&self.counters, now);
+        let (leases, known) = self.borrow_leases();
+        leases.handle_local_leave(known, now);
         self.flush_token_transfers(now);
         self.process_changed_rows(now);
         self.is_leaving = true;

@@ -93,13 +93,22 @@ impl Replication {
         let Some(view) = view else {
             return self.drop_row(row);
         };
-        if view.replicated && view.own > view.published {
+        if view.own > view.published {
             let settlement_rows = self.counters.hold_cost_refund_rows(&view.key);
             match settlement_rows.filter(|_| !view.bounded) {
-                Some(keys) => self.publish_settlements(keys),
-                None => self.append_to_log(row, &view),
+                // After a switch to local mode, peers still have the earlier holds, and would count them after a switch back.
+                Some(keys) if view.replicated || self.is_published(&keys[0]) => {
+                    self.publish_settlements(keys)
+                }
+                None if view.replicated => self.append_to_log(row, &view),
+                _ => {}
             }
         }
+    }
+
+    fn is_published(&self, key: &RowKey) -> bool {
+        let view = self.counters.find(key).and_then(|row| self.counters.view(row));
+        view.is_some_and(|view| view.published > 0)
     }
 
     /// Appends a client's rows of holds, costs and refunds to the local log together, in that order. A peer that received a
@@ -110,7 +119,7 @@ impl Replication {
         let rows = [refunds, costs, holds].map(|key| {
             let row = self.counters.find(&key)?;
             let view = self.counters.view(row)?;
-            (view.replicated && view.own > 0).then_some((row, view))
+            (view.own > 0).then_some((row, view))
         });
         for (row, view) in rows.into_iter().rev().flatten() {
             self.track_row(row, view.until);

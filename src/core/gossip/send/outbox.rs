@@ -39,6 +39,7 @@ pub(crate) struct LeaseBatch {
     pub(crate) wants_probe_echo: bool,
     pub(crate) health: NodeHealth,
     pub(crate) layout: ArbiterLayout,
+    pub(crate) is_leaving: bool,
     /// Whether the probe is padded to fill a datagram.
     pub(crate) is_probe_padded: bool,
 }
@@ -196,6 +197,7 @@ impl Outbox {
             messages: Vec::new(),
             sender_health: Some(batch.health),
             layout: batch.layout,
+            is_sender_leaving: batch.is_leaving,
             padding_bytes: if batch.is_probe_padded { room } else { 0 },
         };
         let mut send = |frame: &mut LeaseFrame| {

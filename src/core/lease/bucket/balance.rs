@@ -204,6 +204,8 @@ impl Balance {
         (self.deficit, self.held_units, self.refilled_at) =
             (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
         self.needs_new_epoch = false;
+        // The register can have overtaken these values, so the next merge applies it again.
+        self.saved_level.full_at = UnixMillis(0);
     }
 
     /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.

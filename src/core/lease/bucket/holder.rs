@@ -44,6 +44,14 @@ impl Pool {
         }
     }
 
+    /// Saves the costs that no arbiter has charged, before the bucket leaves gossip mode. A later arbiter would take them for new.
+    pub(crate) fn save_unreported_costs(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape.is_bucket() && self.spent() != self.charged_tokens {
+            self.charged_tokens = self.spent();
+            self.save_level_before_move(registers, now);
+        }
+    }
+
     /// Changes the shape of an unshared bucket to `to`. If this pool does not have the authoritative level, the level is first
     /// read from the replicated register and interpreted with shape `from`.
     pub(crate) fn convert_shape(

@@ -39,6 +39,13 @@ struct Sweep {
 }
 
 impl LevelRewrites {
+    pub(crate) fn restart_sweep(&mut self, now: Now) {
+        self.sweep = Sweep {
+            starts_at: now.monotonic + SWEEP_DELAY,
+            ..Sweep::default()
+        };
+    }
+
     pub(crate) fn record_clock_lead(&mut self, peer: OriginIndex, lead: Duration) {
         if lead > CLOCK_JITTER {
             self.clock_leads.insert(peer, lead);
@@ -54,10 +61,7 @@ impl Leases {
         if self.arbiters == *self.peers.arbiters() {
             return;
         }
-        self.level_rewrites.sweep = Sweep {
-            starts_at: now.monotonic + SWEEP_DELAY,
-            ..Sweep::default()
-        };
+        self.level_rewrites.restart_sweep(now);
         let leads = &self.level_rewrites.clock_leads;
         if self.arbiters.nodes().any(|node| leads.contains_key(&node))
             && self.peers.arbiters().nodes().any(|node| node == LOCAL)

@@ -121,6 +121,12 @@ impl BucketShapes {
         self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
+    pub(crate) fn has_new_modes(&self, old: &Self) -> bool {
+        self.buckets
+            .iter()
+            .any(|(id, bucket)| old.buckets.get(id).is_some_and(|old| old.mode != bucket.mode))
+    }
+
     /// Converts the levels of the buckets whose shape has changed since `old`. A shared bucket is converted only if this node
     /// `arbitrates` its key.
     pub(crate) fn convert_reshaped_bucket_levels(

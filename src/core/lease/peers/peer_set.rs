@@ -39,7 +39,11 @@ pub(crate) struct Peers {
     pub(crate) lease_requests_sent: u64,
     pub(crate) recalls_sent: u64,
     pub(crate) retransmissions: RetransmissionBackoff,
+    /// Whether this node is shutting down.
+    pub(crate) is_leaving: bool,
     links: BTreeMap<OriginIndex, Link>,
+    /// The peers that have finished their requests and are shutting down.
+    leaving_nodes: Vec<OriginIndex>,
     /// The links that await an echo.
     links_awaiting_echo: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
@@ -50,6 +54,8 @@ pub(crate) struct Peers {
     arbiters: Arbiters,
     /// The arbiters that peers would choose without this node.
     standbys: Arbiters,
+    /// The candidates and the layout that `standbys` were chosen from.
+    standby_choice: (Vec<Candidate>, ArbiterLayout),
     /// The health that this node last announced.
     local_health: NodeHealth,
     /// The layout computed from this node's members, and whether it has yet to be announced.
@@ -78,6 +84,7 @@ impl Peers {
         let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
         let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
         self.links_awaiting_echo.retain(|peer| members.contains(peer));
+        self.leaving_nodes.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
             self.links.entry(*peer).or_default();
@@ -107,6 +114,7 @@ impl Peers {
         self.arbiters = Arbiters::choose(&candidates, layout);
         candidates.retain(|candidate| candidate.node != LOCAL);
         self.standbys = Arbiters::choose(&candidates, layout);
+        self.standby_choice = (candidates, layout);
         let lags = |node: &OriginIndex| {
             !self.is_local_node_lagging()
                 && self.link(*node).map(Link::peer_health) == Some(NodeHealth::Lagging)
@@ -128,6 +136,17 @@ impl Peers {
     /// Returns the node that would arbitrate `key` if this node failed.
     pub(crate) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
         self.standbys.for_key(key)
+    }
+
+    /// Returns the arbiters that peers would choose without both this node and `other`.
+    pub(crate) fn standbys_without(&self, other: OriginIndex) -> Arbiters {
+        let (mut candidates, layout) = self.standby_choice.clone();
+        candidates.retain(|candidate| candidate.node != other);
+        Arbiters::choose(&candidates, layout)
+    }
+
+    pub(crate) fn leaving_nodes(&self) -> &[OriginIndex] {
+        &self.leaving_nodes
     }
 
     /// Returns whether another node arbitrates `key` while this node is not ready. Peers learn of the change from this node's
@@ -276,6 +295,9 @@ impl Peers {
         let Some(link) = self.links.get_mut(&peer) else {
             return false;
         };
+        if frame.is_sender_leaving && !self.leaving_nodes.contains(&peer) {
+            self.leaving_nodes.push(peer);
+        }
         let status = |link: &Link| {
             let announced = (link.peer_health(), link.layout(), link.is_legacy_peer());
             (announced, link.is_suspected())
@@ -389,6 +411,7 @@ impl Peers {
             let batch = LeaseBatch {
                 health: self.local_health,
                 layout: self.layout,
+                is_leaving: self.is_leaving,
                 ..batch
             };
             outbox.send_leases(batch, probe, address, now);

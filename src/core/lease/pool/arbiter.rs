@@ -15,6 +15,7 @@ use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::bucket::balance::REPLICATED_REFILL_TIME_MIN;
+use crate::lease::bucket::rewrite::LevelRewrites;
 use crate::lease::bucket::shape::BucketShapes;
 use crate::lease::peers::LeaseContext;
 use crate::lease::peers::arbiters::Arbiters;
@@ -45,7 +46,7 @@ pub(crate) struct PoolLeases {
     pub(crate) bucket_shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
     changed_ledgers: BTreeSet<PoolKey>,
-    standby_slots: StandbySlots,
+    pub(crate) standby_slots: StandbySlots,
     /// The cluster size and the standby arbiters at the time when the pools were last reevaluated.
     node_count: u64,
     standbys: Arbiters,
@@ -54,8 +55,6 @@ pub(crate) struct PoolLeases {
     taken_over_at: Option<Duration>,
     /// Whether a level was saved that peers need before the next tick.
     pub(crate) must_push_bucket_levels: bool,
-    /// Whether this node is shutting down, so that every level is saved.
-    pub(crate) is_leaving: bool,
 }
 
 impl PoolLeases {
@@ -111,7 +110,7 @@ impl PoolLeases {
         counters.pools().reset_held_leases();
     }
 
-    pub(crate) fn apply_bucket_changes(&mut self, cx: &mut LeaseContext<'_>) {
+    pub(crate) fn apply_bucket_changes(&mut self, cx: &mut LeaseContext<'_>, rewrites: &mut LevelRewrites) {
         if let Some(shapes) = self.bucket_shapes.rebuild_if_stale(cx.counters, cx.now.wall) {
             // Nodes in local mode do not report the end of their holds.
             self.ledgers
@@ -130,13 +129,16 @@ impl PoolLeases {
                 // The holders of the new bucket may have copied levels from another ID.
                 self.taken_over_at = Some(cx.now.monotonic);
             }
+            if shapes.has_new_modes(&self.bucket_shapes) {
+                // In local mode, a sweep has seen only this node's own levels.
+                rewrites.restart_sweep(cx.now);
+            }
             self.bucket_shapes = shapes;
         }
     }
 
     /// Reports the tokens that this node has spent and saves its bucket levels, before the node shuts down.
     pub(crate) fn handle_shutdown(&mut self, cx: &mut LeaseContext<'_>) {
-        self.is_leaving = true;
         self.changed_ledgers.extend(self.ledgers.keys());
         self.send_urgent_reports(cx);
         self.handle_tick(cx);
@@ -164,6 +166,7 @@ impl PoolLeases {
             .pools()
             .set_sharing(self.node_count, has_implicit_leases);
         self.send_tick_reports(cx);
+        self.standby_slots.handle_tick(now);
         let cutoff = now.saturating_sub(REPLICATED_REFILL_TIME_MIN + cx.peers.reply_timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
@@ -175,10 +178,7 @@ impl PoolLeases {
         key: PoolKey,
         report: &PoolReport,
     ) {
-        if (report.term, report.recall_round) == (0, 0) && !report.shape.is_bucket() {
-            let keys_max = cx.counters.pools().capacity();
-            return self.standby_slots.handle_report(from, key, report, keys_max);
-        }
+        self.standby_slots.forget_inherited(from, key);
         if cx.peers.has_ceded_arbitration(key.key) {
             return;
         }
@@ -230,13 +230,14 @@ impl PoolLeases {
         let view = ArbiterClusterView {
             cluster: cx.peers.cluster(),
             suspects,
+            leaving_nodes: cx.peers.leaving_nodes(),
             standby_slots: &|node| self.standby_slots.slots_of(node, key),
         };
         let (registers, mut messages) = (registers(cx.counters, key), Vec::new());
         ledger.load(registers, cx.now.wall);
         let timer = ledger.allocate_leases(view, cx.now, &mut messages);
         let is_urgent = ledger.take_level_push_due(cx.peers.reply_timeout(), cx.now.wall);
-        let horizon = REPLICATED_REFILL_TIME_MIN * u32::from(!is_urgent && !self.is_leaving);
+        let horizon = REPLICATED_REFILL_TIME_MIN * u32::from(!is_urgent && !cx.peers.is_leaving);
         ledger.save_bucket_level(registers, horizon, cx.now.wall);
         self.must_push_bucket_levels |= is_urgent;
         self.ledgers.set_timer(key, timer);
@@ -250,7 +251,7 @@ pub(crate) fn registers(counters: &Counters, key: PoolKey) -> Registers<'_> {
     Registers::for_pool(counters, key, SyncMode::Gossip)
 }
 
-pub(super) fn send_lease_message(
+pub(crate) fn send_lease_message(
     peers: &mut Peers,
     to: OriginIndex,
     PoolKey { rule, key }: PoolKey,

@@ -22,7 +22,7 @@ pub(crate) struct PoolReport {
     /// A serial number that increases with every report and every request of the node.
     pub(crate) serial: u64,
     /// The ID of the sender's held lease. Zero if the recipient is not the sender's arbiter. Such a report either answers the
-    /// recipient's recall or, if `recall_round` is also zero, copies an arbiter's own slots to its standby.
+    /// recipient's recall or, if `recall_round` is also zero, copies slots to a standby.
     pub(crate) term: u64,
     /// The ID of the last recall round that the node received.
     pub(crate) recall_round: u64,
@@ -53,6 +53,10 @@ pub(crate) struct PoolReport {
 }
 
 impl PoolReport {
+    pub(crate) fn is_for_standby(&self) -> bool {
+        (self.term, self.recall_round) == (0, 0) && !self.shape.is_bucket()
+    }
+
     /// Corrects the level of a sender whose clock is behind by `lag`, and who therefore reads the register as too empty.
     pub(crate) fn discount_clock_lag(&mut self, lag: Duration) {
         if lag > CLOCK_JITTER {

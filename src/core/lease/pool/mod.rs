@@ -164,6 +164,11 @@ impl Pools {
             };
             let shape = client_shape(limit.shape, limit.family_id, counters, key.key, now);
             let is_gossip = limit.mode == SyncMode::Gossip;
+            if entry.is_gossip && !is_gossip {
+                entry
+                    .pool
+                    .save_unreported_costs(arbiter::registers(counters, key), now);
+            }
             if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
                 entry.is_gossip = is_gossip;
                 entry.pool.refill_until(now);

@@ -136,6 +136,7 @@ impl PoolModel {
                         retry_interval: Duration::from_secs(1),
                     },
                     suspects: &[origin_index(0)][..to],
+                    leaving_nodes: &[],
                     standby_slots: &|node| standby.filter(|_| node == origin_index(0)).unwrap_or(0),
                 };
                 let mut messages = Vec::new();

@@ -1,5 +1,5 @@
 //! Concurrency slots and holds. Their lease protocol is in `lease::pool`.
 //!
-//! - `standby`: a copy of an arbiter's own slots on its successor.
+//! - `standby`: copies of slots on an arbiter's successor.
 
 pub(crate) mod standby;

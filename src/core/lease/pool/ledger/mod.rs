@@ -63,6 +63,8 @@ pub(crate) struct ArbiterClusterView<'a> {
     pub(crate) cluster: Cluster<'a>,
     /// The nodes that do not answer, but whose requests may still hold slots.
     pub(crate) suspects: &'a [OriginIndex],
+    /// The nodes that start no more requests.
+    pub(crate) leaving_nodes: &'a [OriginIndex],
     /// Returns the number of slots or held tokens that the given node has reported to this node as its standby arbiter.
     pub(crate) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
 }
@@ -126,6 +128,22 @@ impl PoolLedger {
     pub(crate) fn remove_node(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
         self.waiting_nodes.retain(|queued| *queued != node);
+    }
+
+    /// Returns the nodes whose slots or held tokens may exceed the implicit lease, with those amounts.
+    pub(crate) fn slots_over_implicit_lease(
+        &self,
+        node_count: u64,
+    ) -> impl Iterator<Item = (OriginIndex, u64)> {
+        let implicit = size::implicit_lease(self.shape.capacity, node_count);
+        self.entries.iter().filter_map(move |entry| {
+            let amount = if self.shape.is_bucket() {
+                entry.held_tokens
+            } else {
+                entry.slots(self.shape).saturating_add(entry.unused_lease())
+            };
+            (amount > implicit).then_some((entry.node, amount.min(self.shape.capacity)))
+        })
     }
 
     /// Grants, recalls and denies leases. Returns when it must be called again.
@@ -241,12 +259,16 @@ impl PoolLedger {
         let cluster = view.cluster;
         let implicit = size::implicit_lease(self.shape.capacity, cluster.node_count);
         let lease = |&node: &OriginIndex| {
+            let is_leaving = view.leaving_nodes.contains(&node);
+            if is_leaving && !self.shape.is_bucket() {
+                return self.entry(node).map_or(0, |entry| entry.slots(self.shape));
+            }
             let has_no_report =
                 self.has_unknown_usage(node) || self.shape.is_bucket() && view.suspects.contains(&node);
             // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
             let written_off =
                 self.unused_lease_of(node, cluster).min(implicit) * u64::from(!cluster.is_responsive(node));
-            let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
+            let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report && !is_leaving);
             (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
         let nodes = nodes.iter().chain(view.suspects);

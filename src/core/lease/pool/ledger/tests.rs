@@ -71,6 +71,7 @@ impl HolderAndArbiter {
         let view = ArbiterClusterView {
             cluster,
             suspects: &[],
+            leaving_nodes: &[],
             standby_slots: &|_| 0,
         };
         let mut messages = Vec::new();

@@ -25,6 +25,8 @@ pub(super) struct HeldPoolLease {
     /// The serial numbers of the newest report, and of the newest that was answered.
     last_report_serial: u64,
     acknowledged_serial: u64,
+    /// The newest report with a former shape. The levels in the replies up to it are for another rate.
+    former_shape_serial: u64,
 }
 
 impl HeldPoolLease {
@@ -42,6 +44,10 @@ impl HeldPoolLease {
 
     pub(super) fn may_keep_unused(&self) -> bool {
         self.may_keep_unused
+    }
+
+    pub(super) fn handle_resize(&mut self) {
+        self.former_shape_serial = self.last_report_serial;
     }
 
     pub(super) fn consume(&mut self, amount: u64) {
@@ -225,6 +231,7 @@ impl Pool {
             return false;
         };
         let is_newest = grant.acknowledged_serial >= account.acknowledged_serial
+            && grant.acknowledged_serial > account.former_shape_serial
             && grant.granted_total >= account.granted_total;
         let is_latest = grant.acknowledged_serial == account.last_report_serial;
         let gained = grant.granted_total.saturating_sub(account.granted_total);

@@ -127,7 +127,8 @@ impl Pool {
         self.cap_unused_lease(0);
         self.waiters.deny_above_capacity(shape.capacity);
         self.waiters.wake_first();
-        if self.held_lease.is_some() {
+        if let Some(lease) = &mut self.held_lease {
+            lease.handle_resize();
             self.schedule_report(ReportUrgency::Now);
         }
     }
