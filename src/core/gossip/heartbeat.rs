@@ -37,7 +37,10 @@ impl Heartbeat {
     #[inline]
     #[must_use]
     pub fn is_good(&self, now: UnixMillis) -> bool {
-        now.0 <= self.valid_until.load(Acquire)
+        // A beat in the future shows that the clock was set back, which can hide a stall.
+        let valid_until = self.valid_until.load(Acquire);
+        valid_until == u64::MAX
+            || u128::from(valid_until.wrapping_sub(now.0)) <= 2 * STALL_THRESHOLD.as_millis()
     }
 
     /// Returns the end of the last stall.
@@ -73,6 +76,7 @@ mod tests {
         pulse.beat(at(400));
         pulse.beat(at(500));
         assert_eq!(pulse.resumed_at(), at(400));
+        assert_eq!([319, 320].map(|ms| pulse.is_good(at(ms))), [false, true]);
         pulse.suspend_expiry();
         assert!(pulse.is_good(at(900)));
     }

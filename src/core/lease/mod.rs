@@ -151,8 +151,6 @@ impl Leases {
         }
         let is_behind = self.stall_detector.is_draining_socket(now.monotonic)
             || self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
-        self.level_rewrites
-            .record_clock_lead(sender, frame.sent_at.since(now.wall));
         if frame.sender_health == Some(NodeHealth::Recovering)
             && now.monotonic >= FIRST_CONTACT_TIME
             && self
@@ -167,6 +165,9 @@ impl Leases {
             // The sender may no longer be an arbiter, in which case the grants in this frame are void.
             self.reevaluate_all_leases(known.counters, now);
         }
+        // A takeover needs the clock that the sender had as the arbiter.
+        self.level_rewrites
+            .record_clock_lead(sender, frame.sent_at.since(now.wall));
         for (key, mut message) in frame.messages.iter().copied() {
             if let LeaseMessage::PoolReport(report) = &mut message {
                 report.discount_clock_lag(now.wall.since(frame.sent_at));
@@ -315,6 +316,10 @@ impl Leases {
     /// Reevaluates all leases after a possible change of the members, their health or the arbiters.
     fn reevaluate_all_leases(&mut self, counters: &Counters, now: Now) {
         self.may_have_new_arbiters = false;
+        if std::mem::take(&mut self.peers.has_gained_node) {
+            // Earlier grants have left no room for the leases of that node.
+            counters.revoke_leases();
+        }
         self.take_over_levels(counters, now);
         let arbiters_changed = self.update_arbiters(now);
         let cx = &mut self.peers.context(counters, now);

@@ -55,6 +55,18 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     710_537, // an idle node's level at a switch to local mode
     712_076, // a new rate and a new arbiter in local mode
     712_323, // a reply for the rate before a change
+    720_246, // an arbiter stalls between a grant to itself and its counts
+    720_987, // all clocks step back while the arbiter is stalled
+    722_156, // a partition between two rates heals
+    723_526, // a slow node reports its costs to three arbiters
+    723_998, // the clock of a former arbiter steps back
+    731_949, // a reload on a node with a stray ledger
+    732_000, // an idle lease from before a node joined
+    732_485, // a clock step hides a stall
+    732_632, // a ledger outlasts local mode
+    740_207, // a larger burst adds an implicit lease
+    740_237, // the idle leases of both sides of a partition
+    740_387, // a takeover soon after a new rate
 ];
 
 fn seeds() -> Range<u64> {

@@ -6,6 +6,7 @@ use weir_rules::UnixMillis;
 
 use super::balance::{PoolShape, REPLICATED_REFILL_TIME_MIN};
 use crate::lease::pool::ledger::PoolLedger;
+use crate::table::bucket_level::BucketLevel;
 use crate::table::register::Registers;
 
 impl PoolLedger {
@@ -23,8 +24,15 @@ impl PoolLedger {
     pub(crate) fn load(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() {
             self.balance.follow_clock(now);
-            self.balance
-                .merge(self.shape, registers.bucket_level(self.shape.level_scale(), now));
+            let level = registers.bucket_level(self.shape.level_scale(), now);
+            if level.is_converted {
+                // A node with another rate begins an epoch whenever it writes, and may lack this ledger's costs.
+                self.balance.saved_level = BucketLevel {
+                    epoch: level.epoch,
+                    ..BucketLevel::default()
+                };
+            }
+            self.balance.merge(self.shape, level);
         }
     }
 

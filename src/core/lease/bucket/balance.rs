@@ -185,14 +185,18 @@ impl Balance {
         self.needs_new_epoch |= level.is_converted;
     }
 
+    /// Returns whether an epoch has just begun, so that other nodes may not know of it.
+    pub(crate) fn has_new_epoch(self, now: UnixMillis) -> bool {
+        now <= UnixMillis(self.saved_level.epoch).plus(REPLICATED_REFILL_TIME_MIN)
+    }
+
     /// Lowers the level to the one that a lease holder reported. The holder's bucket will be full in `nanos` nanoseconds. The
     /// holder's `uncharged` tokens are excluded from its deficit.
     pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
         let missing = shape.units_in_nanos(nanos) - shape.tokens_to_units(uncharged);
         // An estimate is no proof of debt.
         let missing = missing.min(shape.tokens_to_units(shape.capacity));
-        // The holder may not know of an epoch that has just begun.
-        if missing > 0 && now > UnixMillis(self.saved_level.epoch).plus(REPLICATED_REFILL_TIME_MIN) {
+        if missing > 0 {
             let since = shape.units_refilled_in_millis(now.0.saturating_sub(self.refilled_at.0));
             self.deficit = self.deficit.max(missing + since);
         }

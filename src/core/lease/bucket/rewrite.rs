@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use weir_rules::{Now, UnixMillis};
+use weir_rules::{Now, SyncMode, UnixMillis};
 
 use crate::counters::Counters;
 use crate::gossip::log::version_log::OriginIndex;
@@ -73,14 +73,22 @@ impl Leases {
         }
     }
 
-    /// Moves the levels that this node owns or has written along with its clock, which was set back by `step`. After a stall,
+    /// Moves the levels that this node owns along with its clock, which was set back by `step`. After a stall,
     /// that waits until the node has the current levels. Call it in every iteration.
     pub(crate) fn follow_clock(&mut self, counters: &Counters, step: Duration, now: Now) {
+        if step > CLOCK_JITTER {
+            // An arbiter that sends no further frame has not followed the step.
+            for arbiter in self.arbiters.nodes().filter(|node| *node != LOCAL) {
+                let lead = self.level_rewrites.clock_leads.entry(arbiter).or_default();
+                *lead = step.max(*lead);
+            }
+        }
         self.level_rewrites.clock_step += step;
         if !self.level_rewrites.clock_step.is_zero() && self.stall_detector.is_running() {
             let step = std::mem::take(&mut self.level_rewrites.clock_step);
             self.set_levels_back(counters, now.wall, |row| {
-                (row.own > 0 || self.peers.arbiter(row.key.key) == LOCAL).then_some(step)
+                (row.mode != Some(SyncMode::Gossip) || self.peers.arbiter(row.key.key) == LOCAL)
+                    .then_some(step)
             });
         }
     }

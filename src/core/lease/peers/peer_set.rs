@@ -41,6 +41,8 @@ pub(crate) struct Peers {
     pub(crate) retransmissions: RetransmissionBackoff,
     /// Whether this node is shutting down.
     pub(crate) is_leaving: bool,
+    /// Whether a node has joined, or has become reachable again.
+    pub(crate) has_gained_node: bool,
     links: BTreeMap<OriginIndex, Link>,
     /// The peers that have finished their requests and are shutting down.
     leaving_nodes: Vec<OriginIndex>,
@@ -96,6 +98,9 @@ impl Peers {
     /// Chooses the oldest ready nodes as arbiters, so that a joining node displaces none and every arbiter has caught up.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
+        self.has_gained_node |= answering
+            .clone()
+            .any(|(peer, _)| self.reachable_nodes.binary_search(peer).is_err());
         self.reachable_nodes = Vec::from_iter(std::iter::once(LOCAL).chain(answering.map(|(peer, _)| *peer)));
         self.has_legacy_peers = self.links.values().any(Link::is_legacy_peer);
         let nodes = self.reachable_nodes.iter();

@@ -1,6 +1,7 @@
 //! This node as the arbiter of token buckets and concurrency limits, and the state that it shares with `holder`.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
@@ -24,7 +25,7 @@ use crate::lease::slots::standby::StandbySlots;
 use crate::lease::timed_table::TimedTable;
 use crate::table::register::Registers;
 
-/// How long nodes stop using implicit leases after a membership change. Meanwhile, arbiters recall the leases that no longer
+/// How long nodes stop using implicit leases after a change of members or limits. Meanwhile, arbiters recall the leases that no longer
 /// fit the limit.
 const IMPLICIT_LEASE_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
@@ -121,8 +122,13 @@ impl PoolLeases {
                 if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.get(key))
                     && ledger.shape != shape
                 {
-                    ledger.resize(shape, registers(cx.counters, key), cx.now.wall);
-                    self.changed_ledgers.insert(key);
+                    if arbitrates(key.key) {
+                        ledger.resize(shape, registers(cx.counters, key), cx.now.wall);
+                        self.changed_ledgers.insert(key);
+                    } else {
+                        // Its new epoch would replace the arbiter's level.
+                        self.ledgers.remove(&key);
+                    }
                 }
             }
             if shapes.has_new_bucket_ids(&self.bucket_shapes) {
@@ -161,6 +167,9 @@ impl PoolLeases {
     /// Sends the nonurgent pool reports, and drops idle ledgers.
     pub(crate) fn handle_tick(&mut self, cx: &mut LeaseContext<'_>) {
         let now = cx.now.monotonic;
+        if cx.counters.pools().has_changed_limits.swap(false, Relaxed) {
+            self.pause_implicit_leases(cx.counters, cx.now);
+        }
         let has_implicit_leases = now >= self.implicit_leases_resume_at;
         cx.counters
             .pools()

@@ -18,6 +18,8 @@ pub(crate) struct PoolReportingState {
     arbiter: OriginIndex,
     /// The number of reports sent since the last grant.
     unanswered_report_count: u32,
+    /// The tokens that this node had spent when the arbiter last changed.
+    spent_at_handover: i64,
     /// The standby that this node's slots were last reported to, and the number of those slots.
     slots_reported_to_standby: Option<(OriginIndex, u64)>,
 }
@@ -95,11 +97,20 @@ impl PoolLeases {
         let holding = self.holdings.get_or_insert(key, || PoolReportingState {
             arbiter,
             unanswered_report_count: 0,
+            spent_at_handover: pool.charged_tokens,
             slots_reported_to_standby: None,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             holding.unanswered_report_count = 0;
             pool.reset_held_lease();
+            // A slow node reads the replies too late, so every further arbiter would charge the same costs again.
+            let reported = std::mem::replace(&mut holding.spent_at_handover, pool.spent());
+            if cx.peers.is_local_node_lagging()
+                && !cx.peers.is_leaving
+                && (pool.charged_tokens..=pool.spent()).contains(&reported)
+            {
+                pool.charged_tokens = reported;
+            }
         }
         let must_report =
             trigger == PoolReviewTrigger::Timer || pool.needs_report(trigger == PoolReviewTrigger::Tick);

@@ -69,6 +69,8 @@ pub(crate) struct Pools {
     serial_counter: AtomicU64,
     node_count: AtomicU64,
     has_implicit_leases: AtomicBool,
+    /// Whether the size or mode of a pool has changed. Its arbiter may still assume the lease that it had before.
+    has_changed_limits: AtomicBool,
     urgent_report_queue: SegQueue<PoolKey>,
     soon_report_queue: SegQueue<PoolKey>,
     next_tick_report_queue: SegQueue<PoolKey>,
@@ -104,6 +106,7 @@ impl Pools {
             serial_counter: AtomicU64::new(1),
             node_count: AtomicU64::new(0),
             has_implicit_leases: AtomicBool::new(false),
+            has_changed_limits: AtomicBool::new(false),
             urgent_report_queue: SegQueue::new(),
             soon_report_queue: SegQueue::new(),
             next_tick_report_queue: SegQueue::new(),
@@ -170,6 +173,7 @@ impl Pools {
                     .save_unreported_costs(arbiter::registers(counters, key), now);
             }
             if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
+                self.has_changed_limits.fetch_or(is_gossip, Relaxed);
                 entry.is_gossip = is_gossip;
                 entry.pool.refill_until(now);
                 entry.pool.resize(shape);

@@ -13,7 +13,7 @@ use crate::gossip::codec::{COUNT_MAX, GrantStatus, LeaseGrant, LeaseReport};
 pub(crate) struct SerialCounter(u64);
 
 impl SerialCounter {
-    fn next(&mut self) -> u64 {
+    pub(super) fn next(&mut self) -> u64 {
         self.0 += 1;
         self.0
     }

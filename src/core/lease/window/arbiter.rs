@@ -28,7 +28,8 @@ impl WindowLeases {
     ) {
         // At most one ledger per row. Beyond that, lease requests time out, which the requesting node reports.
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
-        let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
+        let is_for_standby = report.term == 0;
+        let is_wanted = self.ledgers.get(&key).is_some() || (report.is_request || is_for_standby) && has_room;
         if is_wanted && !cx.peers.has_ceded_arbitration(key.key) {
             let now = cx.now.monotonic;
             let ledger = self.ledgers.touch_or_insert(key, now, Ledger::default);

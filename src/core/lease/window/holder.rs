@@ -3,13 +3,14 @@
 use weir_rules::RowKey;
 
 use super::WindowLeases;
-use super::account::{HeldWindowLease, LeaseUsage};
+use super::account::{HeldWindowLease, LeaseUsage, SerialCounter};
 use super::size::{self, Lease};
 use crate::counters::Counters;
 use crate::counters::lease_state::LeasedRow;
 use crate::decide::LeaseDemand;
-use crate::gossip::codec::{GrantStatus, LeaseGrant, LeaseMessage};
+use crate::gossip::codec::{COUNT_MAX, GrantStatus, LeaseGrant, LeaseMessage, LeaseReport};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::LOCAL;
 use crate::lease::peers::LeaseContext;
 use crate::lease::peers::link::backoff;
 use crate::table::{RowRef, RowView};
@@ -51,6 +52,32 @@ fn lease_usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> Lease
         effective_limit: leased.effective_limit,
         local_hits: leased.view.own,
         demand: counters.waiting().demand(row, leased.unused_lease_hits()),
+    }
+}
+
+/// Tells the next arbiter of a large grant of this arbiter to itself, because the node can stall before it sends the counts.
+fn report_grant_to_standby(
+    cx: &mut LeaseContext<'_>,
+    leased: &LeasedRow,
+    demand: LeaseDemand,
+    serials: &mut SerialCounter,
+) {
+    let view = &leased.view;
+    if demand.covered_hits > (leased.effective_limit / 8).max(1)
+        && !demand.has_multi_row_waiters
+        && let Some(standby) = cx.peers.standby(view.key.key)
+    {
+        let covered = (view.own + demand.covered_hits).min(COUNT_MAX);
+        let report = LeaseReport {
+            report_serial: serials.next(),
+            // Later grants are not reported, so the standby must assume the largest lease.
+            lease_ceiling: leased.effective_limit.max(covered),
+            covered,
+            wanted_ceiling: covered,
+            ..LeaseReport::default()
+        };
+        cx.peers
+            .send(standby, view.key, LeaseMessage::LeaseReport(report));
     }
 }
 
@@ -136,6 +163,10 @@ impl WindowLeases {
                 cx.counters.waiting().remain(row, most.saturating_sub(own));
             }
             if lease.ceiling > leased.lease.ceiling {
+                if from == LOCAL {
+                    let demand = cx.counters.waiting().demand(row, unused);
+                    report_grant_to_standby(cx, &leased, demand, &mut self.serials);
+                }
                 cx.counters.waiting().rights_came(row, unused);
             }
         }

@@ -16,6 +16,7 @@ use weir_rules::{Now, UnixMillis};
 use super::message::{PoolGrant, PoolReport};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::LOCAL;
 use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::window::size;
@@ -116,8 +117,10 @@ impl PoolLedger {
             entry.last_spent_at = now.wall;
             let uncharged = report.spent().wrapping_sub(report.charged_tokens);
             let uncharged = uncharged.max(0).cast_unsigned();
-            self.balance
-                .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
+            if node == LOCAL || !self.balance.has_new_epoch(now.wall) {
+                self.balance
+                    .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
+            }
         }
         if entry.unmet_demand() > 0 && !self.waiting_nodes.contains(&node) {
             self.waiting_nodes.push_back(node);
