@@ -81,11 +81,12 @@ def github(client: Client) -> None:
     from github import Auth, Github, RateLimitExceededException
 
     reset = window_end(3600, 60)
-    for used, address in enumerate(client.nodes.listen * 2, start=1):
-        library = Github(base_url=url(address), retry=None)
+    # Far from the limit, counts replicate in batches, so the exact sequence needs one node.
+    library = Github(base_url=url(client.nodes.listen[1]), retry=None)
+    for used in range(1, 4):
         library.get_user("a").complete()
         assert (library.rate_limiting, library.rate_limiting_resettime) == ((60 - used, 60), reset)
-    denial = client.exhaust("/users/a", 60 - 2 * NODES, key="")
+    denial = client.exhaust("/users/a", 60 - used, key="")
     expected = {"limit": "60", "remaining": "0", "used": "60", "reset": str(reset), "resource": "core"}
     assert (denial.status, denial.limit_headers()) == (403, expected), denial
     try:
