@@ -99,6 +99,8 @@ def services(report: Report, site: Site, address: Address) -> None:
     site.api.apply(objects.service(site.namespace, "login"), endpoints)
     name = "with its approval, a model selects the backend"
     eventually(report, name, lambda: chat(address, "models", "", model="large"), (200, "green"))
+    site.api.apply(objects.route_policy(site.namespace, "models", auth=None, llm="on"))
+    eventually(report, "an empty `auth` closes the route", lambda: get(address, "/models")[0], 503)
 
 
 def without_permission(report: Report, site: Site) -> None:

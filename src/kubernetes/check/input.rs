@@ -141,7 +141,17 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     }
     replace_nulls_with_empty(object.pointer_mut("/metadata/annotations"));
     replace_nulls_with_empty(object.get_mut("data").filter(|_| kind == "ConfigMap"));
-    remove_nulls(&mut object);
+    // The settings of a RoutePolicy are nullable.
+    let pruned: &[&str] = if known == Some(Kind::RoutePolicy) {
+        &["/metadata", "/spec/targetRefs"]
+    } else {
+        &[""]
+    };
+    for pointer in pruned {
+        if let Some(part) = object.pointer_mut(pointer) {
+            remove_nulls(part);
+        }
+    }
     let text = |key: &str| object["metadata"][key].as_str().filter(|text| !text.is_empty());
     let name = text("name").or(text("generateName"));
     let name = name.ok_or_else(|| format!("an object of kind {kind} has no string in `metadata.name`"))?;

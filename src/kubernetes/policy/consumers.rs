@@ -8,7 +8,7 @@ use weir_config::Config;
 use weir_config::document::Item;
 use weir_rules::Selector;
 
-use crate::document::{elements_at, texts_at};
+use crate::document::{elements_at, text_at, texts_at};
 
 /// The consumers and groups of the node's configuration and of Kong's objects.
 pub(crate) struct KnownConsumers<'c> {
@@ -50,6 +50,27 @@ impl<'c> KnownConsumers<'c> {
             .collect()
     }
 
+    /// Whether a client can authenticate as the consumer `name`.
+    pub(crate) fn has_credentials(&self, name: &str) -> bool {
+        let mut of_node = self.node.iter().flat_map(|node| node.consumers.iter());
+        of_node.any(|one| one.name == name && !(one.credentials.is_empty() && one.issuers.is_empty()))
+            || elements_at(self.generated, "consumers").iter().any(|one| {
+                text_at(one, "name") == Some(name)
+                    && ["keys", "basic", "tokens"]
+                        .iter()
+                        .any(|key| has_entries(one, key))
+            })
+    }
+
+    /// Whether any consumer has a JWT issuer.
+    pub(crate) fn has_issuers(&self) -> bool {
+        let mut of_node = self.node.iter().flat_map(|node| node.consumers.iter());
+        of_node.any(|one| !one.issuers.is_empty())
+            || elements_at(self.generated, "consumers")
+                .iter()
+                .any(|one| has_entries(one, "tokens"))
+    }
+
     fn collect_names(&self) -> HashSet<(&'static str, &'c str)> {
         let mut names = HashSet::new();
         if let Some(node) = self.node {
@@ -68,4 +89,8 @@ impl<'c> KnownConsumers<'c> {
         names.extend(texts_at(self.generated, "consumer_groups").map(|name| ("group", name)));
         names
     }
+}
+
+fn has_entries(section: &Item, key: &str) -> bool {
+    section.get(key).is_some_and(|value| !value.is_empty())
 }

@@ -127,7 +127,7 @@ fn policy_conditions(
     warnings: &str,
 ) -> Vec<Condition> {
     let unused = (!is_used).then(|| {
-        let message = "no route served by Weir uses this target, or more specific policies override all of its default rules";
+        let message = "no route served by Weir uses this target, or the policy has only default rules that more specific policies override";
         Problem::new("NotReached", message)
     });
     let partial = issue.map(|message| Problem::new("PartiallyEnforced", message));

@@ -136,7 +136,11 @@ pub(super) fn foreign_gateway_problem(
 }
 
 /// Returns a message if the `sectionName` of `target` matches no listener or rule.
-fn missing_section_message(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
+pub(crate) fn missing_section_message(
+    target: &PolicyTarget,
+    namespace: &str,
+    objects: &Objects,
+) -> Option<String> {
     let section = target.section_name.as_ref()?;
     let (kind, name) = (target_kind(target)?, Name::new(namespace, &*target.name));
     let object = objects.get(kind, &name)?.to_value();

@@ -120,7 +120,7 @@ impl Target<'_, '_> {
                         self.diagnostics.unenforced.add(policy.key(), message);
                     }
                     Err(MergeError::Conflict(path)) => {
-                        self.close(policy, &format!("`{path}` conflicts with RoutePolicy `{other}`; remove it, or use the same value"));
+                        self.close(policy, &format!("`{path}` conflicts with RoutePolicy `{other}`; remove it, or use the same value or a subset of its entries"));
                     }
                 }
             }

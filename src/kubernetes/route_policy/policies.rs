@@ -10,9 +10,12 @@ use super::merge::is_off;
 use super::recorded_targets::RecordedTargets;
 use super::schema::SETTING_KEYS;
 use crate::backend::{BackendResolver, Upstream};
-use crate::document::{section_of, text_at};
+use crate::document::{section_of, text_at, texts_at};
 use crate::options::Options;
-use crate::policy::{KnownConsumers, StatusContext, TargetIndex, report_invalid_targets, target_key};
+use crate::policy::{
+    KnownConsumers, PolicyWarnings, StatusContext, TargetIndex, missing_section_message,
+    report_invalid_targets, target_key,
+};
 use crate::report::{StatusUpdate, UnenforcedMessages};
 use crate::resources::spec::policy::RoutePolicySpec;
 use crate::resources::spec::route::BackendRef;
@@ -54,11 +57,20 @@ impl<'o> RoutePolicies<'o> {
                 .creation_timestamp
                 .cmp(&other.metadata.creation_timestamp)
         });
-        let targets = TargetIndex::new(Kind::RoutePolicy, &parsed);
         let mut policies: Vec<_> = parsed
-            .into_iter()
-            .map(|object| Policy::new(object, backends))
+            .iter()
+            .map(|object| Policy::new(object.clone(), backends))
             .collect();
+        // Renaming a listener or rule must not remove its protection, so a missing section closes the whole target.
+        for (object, policy) in parsed.iter_mut().zip(&mut policies) {
+            for target in &mut object.spec.target_refs {
+                if let Some(problem) = missing_section_message(target, &object.name.namespace, objects) {
+                    policy.reject(&problem);
+                    target.section_name = None;
+                }
+            }
+        }
+        let targets = TargetIndex::new(Kind::RoutePolicy, &parsed);
         remove_invalid_settings(&mut policies);
         Self {
             unlisted: RecordedTargets::of_unlisted_policies(objects, options),
@@ -70,6 +82,43 @@ impl<'o> RoutePolicies<'o> {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.policies.is_empty()
+    }
+
+    /// Rejects each policy whose `auth.anonymous` names a customer. Its route would spend that customer's quota without a key.
+    pub(crate) fn check_anonymous_consumers(&mut self, consumers: &KnownConsumers<'_>) {
+        for policy in &mut self.policies {
+            let anonymous = policy
+                .settings
+                .get("auth")
+                .and_then(|auth| text_at(auth, "anonymous"));
+            if anonymous.is_some_and(|name| consumers.has_credentials(name)) {
+                // A closed route still authenticates and counts its requests.
+                if let Some(auth) = policy.settings.get_mut("auth") {
+                    auth.take("anonymous");
+                }
+                policy.reject("auth.anonymous: name a consumer without credentials");
+            }
+        }
+    }
+
+    /// Warns about the policies that accept JWTs, if no consumer has an issuer.
+    pub(crate) fn warn_of_missing_issuers(
+        &self,
+        consumers: &KnownConsumers<'_>,
+        warnings: &mut PolicyWarnings,
+    ) {
+        if self.is_empty() || consumers.has_issuers() {
+            return;
+        }
+        for policy in &self.policies {
+            if let Some(auth) = policy.settings.get("auth")
+                && texts_at(auth, "from").any(|source| source.starts_with("jwt"))
+            {
+                let message =
+                    "every JWT is rejected, because no consumer has an issuer; add `tokens` to a consumer";
+                warnings.entry(policy.key()).or_default().push(message.to_owned());
+            }
+        }
     }
 
     /// Reports the errors and the unknown consumers of the policies that apply to a route.

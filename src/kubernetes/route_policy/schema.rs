@@ -20,6 +20,10 @@ const TARGETS: TargetSchema = TargetSchema {
 /// Returns the OpenAPI schema of `spec`.
 pub(crate) fn spec_schema() -> Value {
     let mut properties = route_object_properties(&SETTING_KEYS);
+    // The API server would otherwise drop an empty `auth:`, and the route would be public.
+    for setting in properties.values_mut() {
+        setting["nullable"] = json!(true);
+    }
     let any_setting: Value = properties.keys().map(|key| json!({"required": [key]})).collect();
     properties.insert("targetRefs".to_owned(), TARGETS.schema());
     json!({"type": "object", "required": ["targetRefs"], "anyOf": any_setting, "properties": properties})

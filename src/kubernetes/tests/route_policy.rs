@@ -91,6 +91,7 @@ fn a_policy_protects_exactly_its_targets_and_closes_them_if_it_is_invalid() {
             "auth: {allow: []}",
             "auth: {allow: null}",
             "cors: {origins: '*'}",
+            "auth: null, llm: on",
             "llm: maybe",
             "readBody: many",
             "externalAuth: {upstream: 'gone:8080'}",
@@ -226,6 +227,41 @@ fn another_namespace_cannot_add_a_path_below_a_protected_ingress() {
             upstream
         );
     }
+}
+
+#[test]
+fn a_missing_section_closes_its_whole_target() {
+    for target in [
+        "HTTPRoute, name: a, sectionName: old",
+        "Gateway, name: g, sectionName: old",
+    ] {
+        let cluster = cluster_with(&[(target, "auth: on")], "");
+        assert_eq!(access(&cluster), "503 503 503 open open");
+        assert!(cluster.events().concat().contains("has no section `old`"));
+    }
+}
+
+#[test]
+fn only_a_consumer_without_credentials_can_be_anonymous() {
+    let consumers =
+        json!([{"name": "guest"}, {"name": "acme", "keys": format!("sha256:{}", "1".repeat(64))}]);
+    let file = json!({"node_id": "a", "kubernetes": {"enabled": true}, "consumers": consumers});
+    for (name, expected) in [
+        ("guest", "auth auth auth open open"),
+        ("acme", "503 503 503 open open"),
+    ] {
+        let mut cluster = cluster_with(&[(GATEWAY, &format!("auth: {{anonymous: {name}}}"))], "");
+        cluster.options.node_config = Some(Config::from_yaml("file", &file.to_string()).unwrap().into());
+        cluster.reconcile();
+        assert_eq!(access(&cluster), expected);
+        assert_ne!(api_route(&cluster)["auth"]["anonymous"], "acme");
+    }
+}
+
+#[test]
+fn jwts_without_an_issuer_get_a_warning() {
+    let events = cluster_with(&[(GATEWAY, "auth: {from: jwt}")], "").events();
+    assert!(events.concat().contains("every JWT is rejected"), "{events:?}");
 }
 
 #[test]

@@ -143,7 +143,6 @@ fn run_pipeline(
     }
     let restricted = ingresses.names_restricting_access();
     let exposed = table.fail_exposed_paths_closed(&routes, &restricted);
-    route_policies.attach(&mut table, &routes, &gateways, &kong_config, &mut diagnostics);
     let mut common = options.config_for_rule_validation();
     let mut kong_consumers = Item::section(&Origin::Nowhere);
     for (key, item) in &kong_config.global_sections {
@@ -153,6 +152,8 @@ fn run_pipeline(
         }
     }
     let consumers = KnownConsumers::new(options.node_config.as_deref(), &kong_consumers);
+    route_policies.check_anonymous_consumers(&consumers);
+    route_policies.attach(&mut table, &routes, &gateways, &kong_config, &mut diagnostics);
     route_policies.report_problems(&consumers, &mut diagnostics.unenforced);
     let assemble_routes = |table: &RouteTable<'_>, effects: &PolicyEffects| {
         let mut document = table.to_config_document(
@@ -191,12 +192,13 @@ fn run_pipeline(
         document
     };
     let validated = validate(&assemble);
-    let warnings = match &validated.config {
+    let mut warnings = match &validated.config {
         Ok((config, layer)) if !limits.is_empty() || !route_policies.is_empty() => {
             find_warnings(config, layer, options)
         }
         _ => PolicyWarnings::new(),
     };
+    route_policies.warn_of_missing_issuers(&consumers, &mut warnings);
     let mut config = validated.config.map(|(config, _)| config);
     if let (Ok(config), Some(node)) = (&config, &options.node_config) {
         route_policies.report_unapplied_defaults(&table, &routes, config, node, &mut diagnostics);

@@ -29,15 +29,19 @@ spec:
               properties:
                 auth:
                   description: 'Require authentication; `on` uses the defaults. Values: `on`, `off` or section.'
+                  nullable: true
                   x-kubernetes-preserve-unknown-fields: true
                 externalAuth:
                   description: 'External authentication (forward auth). Values: `off` or section.'
+                  nullable: true
                   x-kubernetes-preserve-unknown-fields: true
                 llm:
                   description: 'Read the model of LLM requests, and ask for their usage. Values: `on`, `off` or section.'
+                  nullable: true
                   x-kubernetes-preserve-unknown-fields: true
                 readBody:
                   description: 'Buffer request bodies up to this size for `body:FIELD`. Larger ones get 413. Values: size, 1 to 67,108,864.'
+                  nullable: true
                   x-kubernetes-preserve-unknown-fields: true
                 targetRefs:
                   items:

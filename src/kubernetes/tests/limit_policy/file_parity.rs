@@ -16,7 +16,8 @@ const SELECTORS: &str = "192.0.2.7 10.0.0.0/8 private consumer:acme group:paid h
     path:/other claim:plan=gold client_cert:app model:large model:large* body:plan=gold addresses:ranges.txt";
 
 fn node_document() -> Value {
-    json!({"node_id": "a", "kubernetes": {"enabled": true}, "consumers": [{"name": "acme", "groups": "paid"}]})
+    let issuer = json!({"issuer": "app", "secret": "a".repeat(32)});
+    json!({"node_id": "a", "kubernetes": {"enabled": true}, "consumers": [{"name": "acme", "groups": "paid", "tokens": [issuer]}]})
 }
 
 fn route_settings() -> [Value; 4] {
