@@ -9,7 +9,9 @@ use weir_core::clients::{
     is_request_rule, named_limit_entries,
 };
 use weir_core::decide::{Limiter, Rules, WindowState};
-use weir_core::{CountBy, Hits, Identity, IpPrefixes, KeyHash, MicroDollars, RowKey, Rule, UnixMillis};
+use weir_core::{
+    CountBy, Hits, Identity, IpPrefixes, KeyHash, KeyPart, MicroDollars, RowKey, Rule, UnixMillis,
+};
 
 use super::client_overrides;
 use super::counter_rows::{CounterTableScanner, row_view};
@@ -135,7 +137,16 @@ fn name_search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
     let address = name.parse::<IpAddr>().ok();
     let network = address.map(|it| IpPrefixes::default().identity(it).to_string());
     let spellings = [name.to_owned(), format!("consumer {name}")];
-    let spellings = spellings.into_iter().chain(network);
+    let has_body_part = limiter.rules().iter().any(|(_, rule)| {
+        has_parts(rule)
+            && rule
+                .count_by
+                .key_parts()
+                .iter()
+                .any(|part| matches!(part, KeyPart::Body(_)))
+    });
+    let folded = has_body_part.then(|| KeyPart::fold_body_value(name));
+    let spellings = spellings.into_iter().chain(network).chain(folded);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
     let terms = spellings.filter(|_| is_needed).map(|it| hash_search_term(&it));
     SurveyQuery {

@@ -7,6 +7,7 @@ use http::{HeaderMap, StatusCode};
 use weir_rules::{KeyPart, LimitKind};
 
 use super::Warnings;
+use super::key_sources::{effect_of_absence, is_selected_field};
 use super::rules::{applies_to, indexed_rules};
 use crate::Config;
 use crate::model::routes::route::{RouteAction, RouteConfig, UpstreamHost};
@@ -102,12 +103,17 @@ pub(super) fn check_limits(config: &Config, warnings: &mut Warnings<'_>) {
         let is_certificate = |selector: &RuleSelector| matches!(selector, RuleSelector::ClientCert(_));
         let has_certificate =
             rule.count_by.key_parts().contains(&KeyPart::ClientCert) || rule.selectors().any(is_certificate);
+        let bodies;
         let (setting, unseen) = if rule.has_concurrency_limit() {
             ("concurrent", "the end of a request")
         } else if has_certificate {
             ("client_cert", "the client's certificate")
-        } else if rule.body_fields().next().is_some() {
-            ("body:FIELD", "request bodies")
+        } else if let Some(field) = rule.body_fields().next() {
+            bodies = format!(
+                "request bodies, so {}",
+                effect_of_absence(rule, is_selected_field(rule, &field))
+            );
+            ("body:FIELD", bodies.as_str())
         } else if rule.reads_model() {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()

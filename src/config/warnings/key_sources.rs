@@ -11,12 +11,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, rule) in indexed_rules(config) {
         let mut warn = |source: String, route: Option<String>, is_selector: bool, remedy: &str| {
             let Some(route) = route else { return };
-            let effect = match rule.missing {
-                _ if is_selector => "the selector never matches",
-                MissingKeyPolicy::Ip => "requests are counted by IP address instead",
-                MissingKeyPolicy::Skip => "the rule does not apply",
-                MissingKeyPolicy::Deny => "every request is rejected",
-            };
+            let effect = effect_of_absence(rule, is_selector);
             let name = sanitize_for_message(parent_rule_name(rule));
             let source = sanitize_for_message(&source);
             warnings.add(
@@ -42,9 +37,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             warn(format!("capture:{name}"), route, false, &remedy);
         }
         for name in rule.body_fields() {
-            let is_selector = rule
-                .selectors()
-                .any(|it| matches!(it, RuleSelector::Body { field, .. } if *field == name));
+            let is_selector = is_selected_field(rule, &name);
             let route = route_without(config, rule, is_optional && !is_selector, |route| {
                 config.extensions.read_body(route).is_some()
             });
@@ -73,4 +66,19 @@ fn route_without(
         return Some(format!("route `{}`", sanitize_for_message(&route.name)));
     }
     (!routes.any(has_source)).then(|| "any route".to_owned())
+}
+
+/// Describes what `rule` does if no request has the value of a selector, or else of its key.
+pub(super) fn effect_of_absence(rule: &RuleDefinition, is_selector: bool) -> &'static str {
+    match rule.missing {
+        _ if is_selector => "the selector never matches",
+        MissingKeyPolicy::Ip => "requests are counted by IP address instead",
+        MissingKeyPolicy::Skip => "the rule does not apply",
+        MissingKeyPolicy::Deny => "every request is rejected",
+    }
+}
+
+pub(super) fn is_selected_field(rule: &RuleDefinition, name: &str) -> bool {
+    rule.selectors()
+        .any(|it| matches!(it, RuleSelector::Body { field, .. } if field == name))
 }

@@ -68,7 +68,13 @@ fn try_admit<'c>(
     let (context, shared) = (routed.context, routed.context.shared());
     let host = normalize_host(routed.host);
     let subject = request_attrs(authed, destination, &host);
-    let mut charges = limits.build_charges(context, plan, &subject)?;
+    // An unreadable field explains the rejection better than `missing: deny`.
+    let mut charges = limits.build_charges(context, plan, &subject).map_err(|denied| {
+        authed
+            .body_fields
+            .and_then(|fields| fields.check().err())
+            .unwrap_or(denied)
+    })?;
     if let Some(fields) = authed.body_fields {
         fields.check()?;
     }

@@ -39,7 +39,7 @@ pub(crate) enum FieldUse {
     Enforce,
     /// For a shadow rule, which treats an unreadable field as missing.
     Shadow,
-    /// To exempt the request, which requires a value that every upstream finds.
+    /// To exempt the request or to replace another limit, which requires a value that every upstream finds.
     Exempt,
 }
 
@@ -101,9 +101,11 @@ impl<'r> BodyFields<'r> {
         };
         let status = match error {
             FieldError::Compressed | FieldError::MediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            FieldError::Syntax(_) | FieldError::Batch | FieldError::Conflict | FieldError::Type => {
-                StatusCode::BAD_REQUEST
-            }
+            FieldError::Syntax(_)
+            | FieldError::Batch
+            | FieldError::Conflict
+            | FieldError::Type
+            | FieldError::TooLong => StatusCode::BAD_REQUEST,
         };
         let message = format!("cannot read the request field `{}`: {error}", self.names[index]);
         Err(Rejection::InvalidBody(status, message.into()))

@@ -17,6 +17,7 @@ mod tests;
 
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use icu_normalizer::ComposingNormalizerBorrowed;
 use thiserror::Error;
 use weir_core::KeyPart;
 
@@ -24,6 +25,9 @@ pub(crate) use fields::{BodyFields, BodySettings, FieldUse};
 
 /// The charsets in which ASCII has its usual meaning. Some Java clients declare ISO-8859-1 by default.
 const CHARSETS: [&str; 4] = ["utf-8", "utf8", "us-ascii", "iso-8859-1"];
+
+/// The maximum length of a value. Normalization can make it eleven times as long.
+const VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// The reason why the upstream could find another value than Weir. The messages are for the client.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
@@ -41,11 +45,14 @@ pub enum FieldError {
     #[error("send one JSON object, not an array")]
     Batch,
     /// The field has several values.
-    #[error("it has different values in the body or the query")]
+    #[error("it has different values in the body or the query, or an unencoded `;`")]
     Conflict,
     /// The field, or one that contains it, has another type.
     #[error("it must be one UTF-8 string, number or boolean, nested only in objects")]
     Type,
+    /// The value is too long.
+    #[error("it exceeds {VALUE_BYTES_MAX} bytes")]
+    TooLong,
 }
 
 /// The value of a field.
@@ -99,7 +106,10 @@ impl FieldValue {
 
     /// Records one occurrence of the field.
     fn add(&mut self, text: &str, is_certain: bool) -> Result<(), FieldError> {
-        let text = KeyPart::fold_body_value(text);
+        if text.len() > VALUE_BYTES_MAX {
+            return Err(FieldError::TooLong);
+        }
+        let text = normalize(text);
         // C libraries end a value at NUL.
         if text.contains('\0') {
             return Err(FieldError::Type);
@@ -111,6 +121,13 @@ impl FieldValue {
         self.text = Some(text);
         Ok(())
     }
+}
+
+/// Returns the form in which values are compared. Login forms apply NFKC (Unicode Standard Annex 15), under which `ａ` is `a`. That
+/// step is here to keep its tables out of embedded nodes.
+#[must_use]
+pub fn normalize(value: &str) -> String {
+    KeyPart::fold_body_value(&ComposingNormalizerBorrowed::new_nfkc().normalize(value))
 }
 
 /// Returns whether a message has a content coding.

@@ -3,9 +3,8 @@
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
 use serde_json::Value;
-use weir_core::KeyPart;
 
-use super::{FieldError, FieldValue};
+use super::{FieldError, FieldValue, normalize};
 
 pub(super) const JSON: &str = "application/json";
 pub(super) const FORM: &str = "application/x-www-form-urlencoded";
@@ -30,7 +29,7 @@ pub(super) fn assert_matches_other_parsers(body: &[u8]) {
             let is_certain = found.text.is_some() && !found.is_uncertain;
             let text = found.text.unwrap_or_default();
             match member {
-                Some(Value::String(expected)) => assert_eq!(text, KeyPart::fold_body_value(expected)),
+                Some(Value::String(expected)) => assert_eq!(text, normalize(expected)),
                 Some(Value::Number(expected)) if expected.is_f64() => {
                     // `serde_json` does not round correctly by default.
                     let expected = expected.as_f64().expect("a float");
@@ -42,7 +41,7 @@ pub(super) fn assert_matches_other_parsers(body: &[u8]) {
             }
             if content_type == FORM {
                 let pairs = form_urlencoded::parse(body).filter(|(name, _)| name == field);
-                let values: Vec<_> = pairs.map(|(_, value)| KeyPart::fold_body_value(&value)).collect();
+                let values: Vec<_> = pairs.map(|(_, value)| normalize(&value)).collect();
                 assert!(values.iter().all(|value| *value == text));
                 assert!(!is_certain || values.len() == 1);
             }

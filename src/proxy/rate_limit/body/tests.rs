@@ -83,6 +83,17 @@ fn the_spellings_of_other_frameworks_are_counted_or_rejected() {
         (JSON, "[{}]", Err(Batch)),
         (JSON, "{}{}", Err(Syntax(2))),
         (FORM, "u%5Buser_id%5D=Ann", Ok(Some("ann"))),
+        (FORM, "u.user_id=Ａe%CC%81", Ok(Some("aé"))),
+        (
+            FORM,
+            &format!("u.user_id={}", "+".repeat(VALUE_BYTES_MAX)),
+            Ok(None),
+        ),
+        (
+            FORM,
+            &format!("u.user_id=+{}", "+".repeat(VALUE_BYTES_MAX)),
+            Err(FieldError::TooLong),
+        ),
         (FORM, "x=1;u.user+id=7", Ok(Some("7"))),
         (FORM, "u[user_id][0]=7", Err(Type)),
         (FORM, "u.user_id=%u0037", Err(Type)),

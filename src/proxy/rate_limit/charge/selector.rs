@@ -12,7 +12,7 @@ use weir_core::{Selector, is_model_match};
 
 use super::RequestAttrs;
 use super::conditions::{MatchEntry, MatchList};
-use crate::rate_limit::body::FieldUse;
+use crate::rate_limit::body::{self, FieldUse};
 
 /// The selectors that determine which requests a rule includes, exempts or denies.
 pub(super) struct RuleSelectors {
@@ -20,6 +20,8 @@ pub(super) struct RuleSelectors {
     include: Box<[SelectorSet]>,
     /// The `matches` lists, all of which a request must meet.
     conditions: Box<[MatchList]>,
+    /// For a tier or a member of `one_of` with body selectors, its `for` list without the values that an upstream may ignore.
+    certain: Option<Box<SelectorSet>>,
     exempt: SelectorSet,
     deny: SelectorSet,
 }
@@ -38,9 +40,13 @@ impl RuleSelectors {
             .match_lists()
             .map(|(owner, list)| MatchList::new(owner, list, is_tolerant))
             .collect();
+        let replaces_by_body = (rule.overrides.is_some() || rule.one_of.is_some())
+            && rule.only.iter().any(|it| matches!(it, RuleSelector::Body { .. }));
         (rule.selectors().next().is_some() || !conditions.is_empty()).then(|| {
             Arc::new(Self {
                 conditions,
+                certain: replaces_by_body
+                    .then(|| Box::new(SelectorSet::new(&rule.only, directory, FieldUse::Exempt))),
                 include: only
                     .map(|list| SelectorSet::new(list, directory, FieldUse::of(rule)))
                     .collect(),
@@ -80,9 +86,18 @@ impl RuleSelectors {
         if !self.conditions.iter().all(|list| list.matches(subject)) {
             return RuleMatch::NotSelected;
         }
-        RuleMatch::evaluate(self.include.iter(), &self.exempt, &self.deny, |list| {
+        let found = RuleMatch::evaluate(self.include.iter(), &self.exempt, &self.deny, |list| {
             Some(list.matches(subject))
-        })
+        });
+        // An uncertain match also counts under the rule that it would replace.
+        match (
+            found,
+            self.certain.as_ref().is_none_or(|list| list.matches(subject)),
+        ) {
+            (RuleMatch::Applies, false) => RuleMatch::MayApply,
+            (RuleMatch::Exempt, false) => RuleMatch::NotSelected,
+            _ => found,
+        }
     }
 }
 
@@ -117,7 +132,17 @@ impl SelectorSet {
             headers: basic.iter().filter_map(header).collect(),
             paths: paths.into_boxed_slice(),
             field_use,
-            other_selectors: list.iter().filter(|it| it.is_extended()).cloned().collect(),
+            other_selectors: list
+                .iter()
+                .filter(|it| it.is_extended())
+                .map(|selector| match selector {
+                    RuleSelector::Body { field, value } => RuleSelector::Body {
+                        field: field.clone(),
+                        value: body::normalize(value),
+                    },
+                    other => other.clone(),
+                })
+                .collect(),
         }
     }
 

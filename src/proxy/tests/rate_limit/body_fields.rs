@@ -146,3 +146,30 @@ async fn bodies_are_read_in_every_framing() {
         }
     }).await;
 }
+
+#[tokio::test]
+async fn a_field_that_the_upstream_may_ignore_counts_under_both_plans() {
+    assert_responses(
+        "overrides: [{name: large, for: 'body:op=ping', windows: 100/year}]",
+        &[
+            ("/a", FORM, "op=ping", 200, Some("99")),
+            ("/a?op=ping", JSON, "{}", 200, Some("4")),
+            ("/a", FORM, "o_p=ping", 200, Some("3")),
+            ("/a", FORM, "op=ping", 200, Some("96")),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn an_unreadable_field_is_not_reported_as_missing() {
+    assert_responses(
+        "by: 'body:id', missing: deny",
+        &[
+            ("/a", JSON, "{}", 403, None),
+            ("/a", JSON, "{", 400, None),
+            ("/a", GZIP, "x", 415, None),
+        ],
+    )
+    .await;
+}
