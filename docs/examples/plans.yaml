@@ -33,7 +33,7 @@ rules:
   - {name: tenant, route: tenants, by: "capture:tenant", windows: 2/day}
   - name: crawlers
     matches: [{headers: {user-agent: {regex: "(?i).*(gptbot|claudebot).*"}}}]
-    by: header:user-agent
+    by: all
     windows: 2/day
   - {name: public, route: public, by: ip, windows: 2/day}
   - {name: trial, route: search, by: ip, windows: 2/day, shadow: true}

@@ -82,6 +82,12 @@ fn invalid_settings_are_errors_and_ineffective_ones_are_warnings() {
     }
     for (keys, expected) in [
         ("headers: {X-A: '{remainig}'}", "not a placeholder"),
+        ("headers: {X-A: '{{limit}}'}", "outer braces"),
+        (
+            "denied: {content_type: application/json, template: '[{rule}]'}",
+            "not valid JSON",
+        ),
+        ("matches: [{headers: {user-agent: '*bot*'}}]", "not a wildcard"),
         ("denied: {message: 'wait {reset}'}", "sent as text"),
         ("matches: [{path: '/a/*'}]", "not a wildcard"),
         ("matches: [{path: /a}]", "avoids the `matches`"),

@@ -73,7 +73,8 @@ pub(super) fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'
     let parameters = one.query.iter();
     let parameters = parameters.map(|parameter| (&*parameter.name, &parameter.value));
     for (name, value) in headers.chain(parameters) {
-        if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *")) {
+        if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *") || (name == "user-agent" && text.contains('*')))
+        {
             let shown = sanitize_for_message(name);
             let problem = format!("`*` in the condition on `{shown}` is not a wildcard");
             warnings.add(key, problem, "use `present: true` or `regex`");

@@ -8,7 +8,7 @@ use super::Warnings;
 use super::rules::indexed_rules;
 use crate::Config;
 use crate::diagnostics::error::did_you_mean;
-use crate::model::rules::template::Placeholder;
+use crate::model::rules::template::{Placeholder, ResponseTemplate};
 
 /// A single word in braces, which neither JSON nor CSS contains.
 static WORD_IN_BRACES: LazyLock<Regex> =
@@ -34,6 +34,18 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         let Some(templates) = &rule.templates else {
             continue;
         };
+        let is_json = denied
+            .content_type
+            .iter()
+            .flat_map(|value| value.to_str())
+            .any(|text| text.contains("json"));
+        if is_json && !templates.denial.iter().all(renders_json) {
+            warn(
+                "denied",
+                "the template is not valid JSON",
+                "check its syntax, and put `{rule}` and `{request_id}` in quotes",
+            );
+        }
         let headers = templates
             .headers
             .iter()
@@ -45,7 +57,13 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 .map(|word| word.as_str());
             for word in words.filter(|word| !names.contains(word)) {
                 // A script in a page can contain any word in braces.
-                if key == "headers" || !did_you_mean(word, names).is_empty() {
+                if word.starts_with("{{") && names.iter().any(|name| word.contains(name)) {
+                    warn(
+                        key,
+                        &format!("the outer braces of `{word}` are sent as text"),
+                        "use single braces",
+                    );
+                } else if key == "headers" || !did_you_mean(word, names).is_empty() {
                     warn(
                         key,
                         &format!("`{word}` is not a placeholder"),
@@ -69,4 +87,18 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             }
         }
     }
+}
+
+fn renders_json(template: &ResponseTemplate) -> bool {
+    let sample = template.render(|placeholder, text| {
+        text.push(
+            if matches!(placeholder, Placeholder::Rule | Placeholder::RequestId) {
+                'a'
+            } else {
+                '1'
+            },
+        );
+        Some(())
+    });
+    sample.is_some_and(|text| serde_json::from_str::<serde_json::Value>(&text).is_ok())
 }

@@ -102,9 +102,13 @@ impl TemplatedRules {
         let denier = input.decision.denier()?;
         let found = self.get(denier.rule)?;
         let response = &*found.rule.options.denied;
+        let state = described_limits(input.decision)
+            .into_iter()
+            .find(|it| denier.is_ban() && it.rule == denier.rule)
+            .unwrap_or(*denier);
         let escape = escape_for(response.content_type.as_ref()?);
         Some(DenialResponse {
-            message: found.render(found.templates.denial.as_ref()?, denier, input, escape)?,
+            message: found.render(found.templates.denial.as_ref()?, &state, input, escape)?,
             ..response.clone()
         })
     }
@@ -120,34 +124,10 @@ impl TemplatedRules {
             headers.extend(found.rule.options.denied.headers.iter().cloned());
             headers.insert(RETRY_AFTER, denier.reset_seconds.into());
         }
-        let mut states: SmallVec<[_; 4]> = input
-            .decision
-            .windows
-            .iter()
-            .filter(|it| !it.is_ban())
-            .copied()
-            .collect();
-        // Clients pace themselves by a quota, so a concurrency limit comes last.
-        states.sort_by_key(|it| {
-            let is_other_rule = denier.is_none_or(|denier| denier.rule != it.rule);
-            (
-                it.is_concurrency(),
-                is_other_rule,
-                denier != Some(it),
-                it.remaining,
-                Reverse(it.period.nominal()),
-            )
-        });
-        for mut state in states {
+        for state in described_limits(input.decision) {
             let Some(found) = self.get(state.rule) else {
                 continue;
             };
-            if let Some(ban) = denier.filter(|it| it.is_ban() && it.rule == state.rule) {
-                state = WindowState {
-                    limit: state.limit,
-                    ..*ban
-                };
-            }
             for (name, template) in found.templates.headers.iter().flatten() {
                 if !headers.contains_key(name)
                     && let Some(text) = found.render(template, &state, input, String::push_str)
@@ -174,6 +154,9 @@ impl TemplatedRule {
         // A sliding window admits a denied client before or after its end.
         let slides =
             self.rule.options.algorithm == Algorithm::Sliding && state.is_window() && denier == Some(state);
+        // A denial can outlast its limit, for example if it starts a ban. The margin covers the rounding of the seconds.
+        let is_extended =
+            denier == Some(state) && input.now.0 + state.reset_seconds * 1000 > state.window.end.0 + 2000;
         template.render(|placeholder, text| {
             let mut digits = itoa::Buffer::new();
             let value = match placeholder {
@@ -181,7 +164,7 @@ impl TemplatedRule {
                 Placeholder::Remaining => digits.format(state.remaining),
                 Placeholder::Used => digits.format(state.limit.saturating_sub(state.remaining)),
                 Placeholder::Reset => digits.format(state.reset_seconds),
-                Placeholder::ResetAt if slides => {
+                Placeholder::ResetAt if slides || is_extended => {
                     digits.format(input.now.0.div_ceil(1000) + state.reset_seconds)
                 }
                 Placeholder::ResetAt => digits.format(state.window.end.0.div_ceil(1000)),
@@ -193,6 +176,37 @@ impl TemplatedRule {
             Some(())
         })
     }
+}
+
+/// Returns the limits of `decision`, starting with the most relevant. A ban exhausts the limits of its rule until it ends.
+fn described_limits(decision: &Decision) -> SmallVec<[WindowState; 4]> {
+    let denier = decision.denier();
+    let mut states: SmallVec<[_; 4]> = decision
+        .windows
+        .iter()
+        .filter(|it| !it.is_ban())
+        .copied()
+        .collect();
+    // Clients pace themselves by a quota, so a concurrency limit comes last.
+    states.sort_by_key(|it| {
+        let is_other_rule = denier.is_none_or(|denier| denier.rule != it.rule);
+        (
+            it.is_concurrency(),
+            is_other_rule,
+            denier != Some(it),
+            it.remaining,
+            Reverse(it.period.nominal()),
+        )
+    });
+    for state in &mut states {
+        if let Some(ban) = denier.filter(|it| it.is_ban() && it.rule == state.rule) {
+            *state = WindowState {
+                limit: state.limit,
+                ..*ban
+            };
+        }
+    }
+    states
 }
 
 /// Returns the escaping for a body. A trusted proxy may pass on a request ID that the client chose.

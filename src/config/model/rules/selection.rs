@@ -130,8 +130,8 @@ pub fn for_each_applicable_rule<'r, R: SelectableRule, K>(
                 RuleMatch::Denied => Err(DenyReason::Denylist),
                 RuleMatch::Applies | RuleMatch::MayApply => match key(rule) {
                     Ok(key) => Ok(key),
-                    Err(OnMissingKey::Deny) if found == RuleMatch::Applies => Err(DenyReason::MissingKey),
-                    Err(_) => continue,
+                    Err(OnMissingKey::Deny) => Err(DenyReason::MissingKey),
+                    Err(OnMissingKey::Skip) => continue,
                 },
             };
             match counted {

@@ -138,7 +138,10 @@ pub(crate) fn parse_method(text: &str) -> Result<Method, BadValue> {
 pub(crate) fn parse_matched_header_name(text: &str) -> Result<HeaderName, BadValue> {
     let name = parse_header_name(text)?;
     if name == http::header::HOST {
-        return fail("the `Host` header cannot be matched in `headers`", "use `hosts`");
+        return fail(
+            "the `Host` header cannot be matched in `headers`",
+            "use `hosts` on a route",
+        );
     }
     Ok(name)
 }

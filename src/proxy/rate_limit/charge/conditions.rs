@@ -1,8 +1,9 @@
 //! Evaluates the `matches` of a rule or a plan.
 
 use http::Method;
+use http::header::COOKIE;
 use weir_config::request::path::PathComparison;
-use weir_config::{PathMatch, RouteMatch};
+use weir_config::{PathMatch, RouteMatch, RuleDefinition};
 
 use super::subject::{MatchTarget, RequestAttrs, TargetReading};
 use crate::route::matching::candidate::{matches_header, matches_query};
@@ -11,6 +12,8 @@ use crate::route::matching::candidate::{matches_header, matches_query};
 pub(super) struct MatchList {
     /// The name of the rule or plan that declares it.
     owner: String,
+    /// Whether a match takes the request from another rule or plan.
+    replaces_another: bool,
     pub(super) entries: Box<[MatchEntry]>,
 }
 
@@ -23,8 +26,8 @@ pub(super) struct MatchEntry {
 }
 
 impl MatchList {
-    /// Compiles `list`. `is_tolerant` is `routing.tolerant_upstreams`.
-    pub(super) fn new(owner: &str, list: &[RouteMatch], is_tolerant: bool) -> Self {
+    /// Compiles a `list` of `rule`. `is_tolerant` is `routing.tolerant_upstreams`.
+    pub(super) fn new(rule: &RuleDefinition, owner: &str, list: &[RouteMatch], is_tolerant: bool) -> Self {
         let entries = list.iter().map(|one| {
             let folded =
                 PathComparison::all(is_tolerant).map(|comparison| (comparison, one.path.folded(comparison)));
@@ -36,28 +39,69 @@ impl MatchList {
         });
         Self {
             owner: owner.to_owned(),
+            replaces_another: rule.one_of.is_some() || (rule.overrides.is_some() && rule.name == owner),
             entries: entries.collect(),
         }
     }
 
     pub(super) fn matches(&self, request: &RequestAttrs<'_>) -> bool {
-        self.entries.iter().any(|entry| {
+        self.matching_entries(request).next().is_some()
+    }
+
+    /// Returns whether the list replaces another rule for `request` only if the upstream picks a certain one of repeated values.
+    pub(super) fn is_uncertain(&self, request: &RequestAttrs<'_>) -> bool {
+        self.replaces_another
+            && self
+                .matching_entries(request)
+                .all(|entry| entry.rejects_a_value(request))
+    }
+
+    fn matching_entries(&self, request: &RequestAttrs<'_>) -> impl Iterator<Item = &MatchEntry> {
+        self.entries.iter().filter(move |entry| {
             let conditions = &entry.conditions;
-            let accepts_target = !entry.restricts_target || match request.target {
-                MatchTarget::Literal => conditions.accepts_method(request.method) && conditions.path.accepts(request.path),
-                MatchTarget::Reading(reading) => entry.accepts(reading),
-                MatchTarget::Quota(listed) => listed.name == self.owner,
-            };
+            let accepts_target = !entry.restricts_target
+                || match request.target {
+                    MatchTarget::Literal => {
+                        conditions.accepts_method(request.method) && conditions.path.accepts(request.path)
+                    }
+                    MatchTarget::Reading(reading) => entry.accepts(reading),
+                    MatchTarget::Quota(listed) => listed.name == self.owner,
+                };
+            // The upstream may use any value of a repeated parameter.
             accepts_target
                 && conditions.scheme.is_none_or(|scheme| scheme == request.scheme)
-                && conditions.headers.iter().all(|header| matches_header(header, request.headers))
-                // The upstream may use any value of a repeated parameter.
-                && conditions.query.iter().all(|wanted| request.query.split('&').any(|pair| matches_query(wanted, pair)))
+                && conditions
+                    .headers
+                    .iter()
+                    .all(|header| matches_header(header, request.headers))
+                && conditions
+                    .query
+                    .iter()
+                    .all(|wanted| request.query.split('&').any(|pair| matches_query(wanted, pair)))
         })
     }
 }
 
 impl MatchEntry {
+    fn rejects_a_value(&self, request: &RequestAttrs<'_>) -> bool {
+        // The lines of `Cookie` are parts of one value (RFC 9113 §8.2.3).
+        let mut headers = self
+            .conditions
+            .headers
+            .iter()
+            .filter(|wanted| wanted.name != COOKIE);
+        headers.any(|wanted| {
+            request
+                .headers
+                .get_all(&wanted.name)
+                .iter()
+                .any(|line| !wanted.value.accepts(line.as_bytes()))
+        }) || self.conditions.query.iter().any(|wanted| {
+            form_urlencoded::parse(request.query.as_bytes())
+                .any(|(name, value)| name == wanted.name && !wanted.value.accepts(value.as_bytes()))
+        })
+    }
+
     fn path(&self, comparison: PathComparison) -> &PathMatch {
         let folded = self.folded_paths.iter().find(|(known, _)| *known == comparison);
         folded.map_or(&self.conditions.path, |(_, path)| path)

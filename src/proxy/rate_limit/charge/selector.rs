@@ -38,7 +38,7 @@ impl RuleSelectors {
         let only = lists.into_iter().filter(|list| !list.is_empty());
         let conditions: Box<[_]> = rule
             .match_lists()
-            .map(|(owner, list)| MatchList::new(owner, list, is_tolerant))
+            .map(|(owner, list)| MatchList::new(rule, owner, list, is_tolerant))
             .collect();
         let replaces_by_body = (rule.overrides.is_some() || rule.one_of.is_some())
             && rule.only.iter().any(|it| matches!(it, RuleSelector::Body { .. }));
@@ -92,7 +92,8 @@ impl RuleSelectors {
         // An uncertain match also counts under the rule that it would replace.
         match (
             found,
-            self.certain.as_ref().is_none_or(|list| list.matches(subject)),
+            self.certain.as_ref().is_none_or(|list| list.matches(subject))
+                && !self.conditions.iter().any(|list| list.is_uncertain(subject)),
         ) {
             (RuleMatch::Applies, false) => RuleMatch::MayApply,
             (RuleMatch::Exempt, false) => RuleMatch::NotSelected,

@@ -12,7 +12,7 @@ async fn the_conditions_of_a_rule_and_its_plan_hold_together_with_for() {
         "{name: r, by: 'claim:sub', for: 'group:paid', windows: 1/year, \
          matches: [{path_prefix: /v1, query: {format: csv}}, {headers: {user-agent: {regex: '(?i).*bot.*'}}}, \
          {scheme: https}, {methods: POST}, {headers: {x-consumer-username: two}}], \
-         overrides: [{name: p, matches: [{path: /small}], windows: 3/year}]}",
+         overrides: [{name: p, matches: [{path: /small}, {query: {c: a}}, {headers: {x-c: a}}], windows: 3/year}]}",
     );
     let cases = [
         ("one", "/v1/a?format=csv", "", 1),
@@ -23,6 +23,10 @@ async fn the_conditions_of_a_rule_and_its_plan_hold_together_with_for() {
         ("one", "/", "|User-Agent: a|User-Agent: SomeBot/1", 1),
         ("one", "/small", "|User-Agent: bot", 3),
         ("one", "/small", "", 20),
+        ("one", "/small", "|User-Agent: a|User-Agent: bot", 3),
+        ("one", "/?c=a&c=a", "|User-Agent: bot", 3),
+        ("one", "/?c=a&c=b", "|User-Agent: bot", 1),
+        ("one", "/", "|User-Agent: bot|X-C: b|X-C: a", 1),
         ("one", "/", "|X-Consumer-Username: two", 20),
     ];
     for (index, (issuer, path, more, expected)) in cases.into_iter().enumerate() {

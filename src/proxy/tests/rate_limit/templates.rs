@@ -71,3 +71,22 @@ async fn values_are_escaped_for_the_content_type_and_other_braces_stay() {
         assert_eq!(grpc.header("grpc-message").unwrap(), "slow");
     }
 }
+
+#[tokio::test]
+async fn a_ban_keeps_the_limit_and_postpones_the_reset() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = Gateway::start(
+        upstream.address,
+        "rules: [{name: r, rate: 1/hour, ban: {after: 1/day, for: 10h}, headers: {X-State: &t '{limit} {remaining}', X-At: '{reset_at}'}, \
+         denied: {content_type: text/plain, template: *t}}]",
+    );
+    let ban_end = weir_telemetry::clock::wall_clock().0 / 1000 + 36_000;
+    assert_eq!(send_get(&gateway, "/", "").await.status(), 200);
+    for _ in 0..2 {
+        let response = send_get(&gateway, "/", "").await;
+        assert_eq!(response.body_text(), "1 0");
+        assert_eq!(response.header("x-state").unwrap(), "1 0");
+        let reset_at: u64 = response.header("x-at").unwrap().parse().unwrap();
+        assert!((ban_end..ban_end + 60).contains(&reset_at), "{response:?}");
+    }
+}
