@@ -144,12 +144,12 @@ async def read_head(reader: asyncio.StreamReader) -> tuple[str, dict[str, str]]:
 class Mock:
     """The server. The header `x-team` names the account."""
 
-    def __init__(self) -> None:
+    def __init__(self, host: str = LOOPBACK) -> None:
         self.tokens: Counter[str] = Counter()
         self.cost: Counter[str] = Counter()
         self.gates: dict[str, asyncio.Semaphore] = {}
         self.encodings: set[str] = set()
-        self._listener = socket.create_server((LOOPBACK, 0))
+        self._listener = socket.create_server((host, 0))
         self.address: Address = self._listener.getsockname()
 
     async def start(self) -> asyncio.Server:

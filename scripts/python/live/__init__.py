@@ -1,0 +1,1 @@
+"""Tests on a live Kubernetes cluster. See scripts/test-cluster."""
