@@ -67,7 +67,7 @@ image:
 replicas: 3
 
 autoscaling:
-  # Create a HorizontalPodAutoscaler. Overrides `replicas`.
+  # Create a HorizontalPodAutoscaler. Overrides `replicas`. To disable it again, Helm 4 needs `--force-conflicts`.
   enabled: false
   minReplicas: 3
   maxReplicas: 10

@@ -35,6 +35,10 @@ REFUSED: dict[str, dict[str, Any]] = {
     "a misspelt key": {"replicaCount": 3},
     "a digest that is none": {"image": {"digest": "latest"}},
     "forward auth without trusted proxies": {"forwardAuth": {"enabled": True}},
+    "forward auth on a proxy listener": {
+        "forwardAuth": {"enabled": True},
+        "config": {"listen": ["0.0.0.0:8002"], "proxy": {"trusted_proxies": ["10.0.0.0/8"]}},
+    },
     "a route to nowhere": {"httpRoute": {"enabled": True}},
 }
 # Configurations with words that Helm, whose YAML is of version 1.1, takes for booleans.

@@ -87,7 +87,7 @@ def _check_changes(report: Report) -> None:
 
 def _check_secret(report: Report) -> None:
     report.check("two renders without cluster access are equal", chart(CHART, {}) == chart(CHART, {}))
-    old_image = of_kind(chart(CHART, {"image": {"tag": "0.4.0"}}), "Secret", "Job")
+    old_image = of_kind(chart(CHART, {"image": {"tag": "0.4.0-arm64"}}), "Secret", "Job")
     report.equal("an image without the Job's command gets keys", [one["kind"] for one in old_image], ["Secret"])
     with Cluster([]) as cluster:
         [secret] = of_kind(cluster.upgrade(CHART, {}), "Secret", "Job")

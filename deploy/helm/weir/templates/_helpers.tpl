@@ -62,6 +62,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- $listeners := ternary $config.listen (list $config.listen) (kindIs "slice" $config.listen) -}}
 {{- $listener := dict "name" "forward-auth" "address" (printf "%s:8002" $any) "forward_auth" true -}}
+{{- range $listeners -}}
+{{- if and (contains `:8002"` (toJson .)) (not (and (kindIs "map" .) .forward_auth)) -}}
+{{- fail "forwardAuth.enabled uses port 8002. In config.listen, move that listener to another port or set its forward_auth." -}}
+{{- end -}}
+{{- end -}}
 {{- if not (contains `:8002"` (toJson $listeners)) }}{{ $_ := set $config "listen" (append $listeners $listener) }}{{ end -}}
 {{- end -}}
 {{- /* Helm reads YAML 1.1, in which the key `on` is `true`. */ -}}

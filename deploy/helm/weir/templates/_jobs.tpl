@@ -1,7 +1,7 @@
 {{/* Not empty unless `image.tag` names an earlier release that has no `weir helm-hook`. */}}
 {{- define "weir.hasHooks" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- if or (eq $tag .Chart.AppVersion) (not (regexMatch `^v?0\.[0-5]\.[0-9]+$` $tag)) }}true{{ end -}}
+{{- if or (eq $tag .Chart.AppVersion) (not (regexMatch `^v?0\.[0-5]\.[0-9]+($|-)` $tag)) }}true{{ end -}}
 {{- end -}}
 
 {{/* Container settings of a pod that runs one `weir` command. */}}
@@ -25,7 +25,8 @@ securityContext:
   runAsUser: 65532
   runAsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
-{{- range $key, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations }}
+{{- $settings := dict "imagePullSecrets" .Values.image.pullSecrets "affinity" (pick (.Values.affinity | default dict) "nodeAffinity") }}
+{{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" | merge $settings }}
 {{- with $value }}
 {{ $key }}: {{ toJson . }}
 {{- end }}
@@ -38,8 +39,9 @@ securityContext:
 {{- $metadata := dict "name" $name "labels" (include "weir.labels" .root | fromYaml) "annotations" .annotations -}}
 {{- $container := include "weir.commandContainer" .root -}}
 {{- $pod := include "weir.commandPod" .root -}}
+{{- $labels := merge (dict "app.kubernetes.io/name" $name "sidecar.istio.io/inject" "false") (.root.Values.podLabels | default dict) -}}
 {{- /* The pod template of a Job is immutable, so a change needs a new name. */ -}}
-{{- $job := printf "%s-%s" (trunc 57 $name) (print .root.Chart.Version $container $pod | sha256sum | trunc 5) }}
+{{- $job := printf "%s-%s" (trunc 57 $name) (print .root.Chart.Version $labels $container $pod | sha256sum | trunc 5) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -78,7 +80,7 @@ spec:
   template:
     metadata:
       # A sidecar would keep the Job from completing.
-      labels: {app.kubernetes.io/name: {{ $name }}, sidecar.istio.io/inject: "false"}
+      labels: {{ toJson $labels }}
       annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: {{ $name }}
