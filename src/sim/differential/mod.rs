@@ -67,6 +67,7 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     740_207, // a larger burst adds an implicit lease
     740_237, // the idle leases of both sides of a partition
     740_387, // a takeover soon after a new rate
+    750_013, // the echoes of a resumed node inflate its round trip
 ];
 
 fn seeds() -> Range<u64> {

@@ -36,7 +36,8 @@ pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
 pub(crate) struct Link {
     round_trip: Option<Duration>,
     round_trip_min: Option<Duration>,
-    round_trip_sampled_at: Duration,
+    /// The earliest probe whose echo is a sample. `None` before the first probe.
+    samples_from: Option<Duration>,
     unanswered_probes: Option<UnansweredProbes>,
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
@@ -164,6 +165,9 @@ impl Link {
         });
         // The lowest bit marks a full-size probe.
         let timestamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
+        // A peer that was declared dead answers the probes of its former link.
+        self.samples_from
+            .get_or_insert(Duration::from_micros(timestamp & !1));
         if is_large {
             self.lost_large_probe_count = self.lost_large_probe_count.saturating_add(1);
         }
@@ -178,7 +182,9 @@ impl Link {
         self.local_health_unacked_since
             .take_if(|since| *since < sent + Duration::from_micros(2));
         // One sample per round trip: a peer that resumes answers all its probes at once.
-        if !is_late && (self.round_trip_sampled_at..=now).contains(&sent) {
+        if is_late && self.is_suspected {
+            self.samples_from = Some(now);
+        } else if !is_late && self.samples_from.is_some_and(|from| (from..=now).contains(&sent)) {
             let sample = (now - sent).min(ROUND_TRIP_MAX);
             let known = self.round_trip.unwrap_or(sample);
             self.round_trip = Some(if sample < known {
@@ -187,7 +193,7 @@ impl Link {
                 (3 * known + sample) / 4
             });
             self.round_trip_min = Some(self.round_trip_min.unwrap_or(sample).min(sample));
-            self.round_trip_sampled_at = now;
+            self.samples_from = Some(now);
         }
         if timestamp & 1 == 1 {
             self.lost_large_probe_count = 0;
