@@ -9,7 +9,7 @@ use weir_core::clients::{
     ClientId, OverrideKind, SurveyExtension, SurveyQuery, family_id, split_named_limit,
 };
 use weir_core::decide::{DenialReason, Limiter, WindowState};
-use weir_core::{KeyHash, LimitKind, Period, RowKey, Rule, RuleId, UnixMillis};
+use weir_core::{CountBy, KeyHash, KeyPart, LimitKind, Period, RowKey, Rule, RuleId, UnixMillis};
 
 use super::RETENTION;
 use super::buffer::{Batch, DeniedClient};
@@ -142,8 +142,13 @@ impl History {
                 let mut names = [&record.name, &cause.address, &cause.consumer]
                     .into_iter()
                     .flatten();
-                cause.key.is_some_and(|key| keys.contains(&key)) || names.any(|name| survey.matches(name))
+                cause.key.is_some_and(|key| keys.contains(&key))
+                    || names.any(|name| {
+                        survey.matches(name)
+                            || descriptor_entries(name).any(|(_, value)| survey.matches(value))
+                    })
             });
+            record.name.take_if(|name| has_secret_entry(name));
             if !has_names {
                 (record.name, cause.address, cause.consumer) = (None, None, None);
             }
@@ -178,8 +183,8 @@ impl History {
         loop {
             ranking.trim(clients_max, REPLY_WINDOWS_MAX);
             name_clients(&self.limiter, counter, &mut ranking);
-            if !has_names {
-                ranking.clients.values_mut().for_each(|client| client.name = None);
+            for client in ranking.clients.values_mut() {
+                client.name.take_if(|name| !has_names || has_secret_entry(name));
             }
             let encoded = SurveyExtension::new(&PeaksReply {
                 // A node without the rule has no demand to report.
@@ -346,6 +351,18 @@ fn public_name(limiter: &Limiter, rule: &Rule, key: KeyHash) -> Option<String> {
     } else {
         clients.name(key)
     }
+}
+
+/// Returns the keys and values in the `name` of a descriptor, such as `remote_address=192.0.2.7 path=/`.
+fn descriptor_entries(name: &str) -> impl Iterator<Item = (&str, &str)> {
+    name.split(' ').filter_map(|entry| entry.split_once('='))
+}
+
+/// Returns whether a descriptor may contain a credential. Envoy's `generic_key` is a constant of its configuration.
+fn has_secret_entry(name: &str) -> bool {
+    descriptor_entries(name).any(|(key, _)| {
+        key != "generic_key" && KeyPart::CountBy(CountBy::Query(key.into())).looks_like_credential()
+    })
 }
 
 /// Returns the limit of `state` as the configuration writes it; `None` for a ban.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bincode::Decode;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use weir_core::clients::{SurveyExtension, SurveyQuery};
+use weir_core::clients::{SurveyExtension, SurveyQuery, hash_search_term};
 use weir_core::decide::{Charge, Limiter};
 use weir_core::{GossipSendThresholds, Hits, Identity, KeyHash, Period, Rule, SyncMode, UnixMillis};
 
@@ -294,5 +294,39 @@ fn a_peak_includes_the_hits_after_a_reset_and_expires_after_a_day() {
                 .map(|it| it.count),
             denied
         );
+    }
+}
+
+#[test]
+fn a_descriptor_is_found_by_its_value_which_is_hidden_if_it_may_be_a_credential() {
+    let node = TestNode::new("1/minute");
+    for (client, entry, is_named) in [(1, "user", true), (2, "generic_key", true), (3, "api_key", false)] {
+        let value = format!("value-{client}");
+        node.limiter.names().record(
+            key(client),
+            &Identity::Descriptor(&[(entry.to_owned(), value.clone())]),
+        );
+        node.send_many(0, client, 2, START);
+        let query = DenialQuery {
+            client_keys: Some(Vec::new()),
+            ..DenialQuery::default()
+        };
+        let survey = SurveyQuery {
+            search_term_hashes: vec![hash_search_term(&value)],
+            extension: SurveyExtension::new(&HistoryQuery::Denials(query)),
+            ..SurveyQuery::default()
+        };
+        let denials: DenialsReply = node
+            .history
+            .answer(&survey, true, START)
+            .unwrap()
+            .value()
+            .unwrap();
+        assert_eq!(
+            Vec::from_iter(denials.records.iter().map(|it| it.name.is_some())),
+            [is_named]
+        );
+        let peaks: PeaksReply = node.ask(&node.peaks_query(0, START), true, START);
+        assert_eq!(format!("{peaks:?}").contains(&value), is_named);
     }
 }
