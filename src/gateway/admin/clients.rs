@@ -30,6 +30,10 @@ const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
 impl ClientAdmin for NodeParts {
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
         let mut keys = self.keys_in_order(rule, name, self.part_order(rule, name));
+        // Reports print an unnamed client as `key:HASH`. The literal keys stay, because a client can also have such a name.
+        if let Some(key) = name.strip_prefix("key:").and_then(|hash| parse_key(hash).ok()) {
+            keys.insert(0, key);
+        }
         if is_request_rule(&rule.name) {
             let names = self.limiter.clients().limit_names();
             keys.extend(names.iter().map(|limit| self.named_limit_key(limit, name)));

@@ -307,3 +307,17 @@ fn a_dry_run_counts_shadowed_demand_and_says_what_it_cannot_know() {
         assert_has(&limits(&node, &Vec::from_iter(command.split(' '))), &[expected]);
     }
 }
+
+#[test]
+fn commands_accept_the_hash_that_denials_prints_for_a_secret() {
+    let rules = "{name: r, by: 'query:token', windows: 1/year}";
+    let routes = "routes: [{name: all, respond: {body: ok}}]";
+    let node = start_with(rules, routes, ([127, 0, 0, 1], 1).into(), None);
+    let send = || Node::get(node.listen, "/?token=hidden")[9..12].to_owned();
+    assert_eq!([send(), send()], ["200", "429"]);
+    let denials = limits(&node, &["denials", "hidden"]);
+    let hash = denials.split(' ').find(|word| word.starts_with("key:")).unwrap();
+    assert_eq!(limits(&node, &["denials", hash]), denials);
+    assert_has(&limits(&node, &["reset", "r", hash]), &["r: reset"]);
+    assert_eq!(send(), "200");
+}
