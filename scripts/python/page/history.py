@@ -71,7 +71,7 @@ def check(report: Report, browser: Browser) -> None:
         nodes[2].process.signal(9)
         page.get_by_role("button", name="Update").click()
         page.locator("#peaks-notes").get_by_text("No records from tokyo").wait_for()
-        report.check("a lost node makes peaks lower bounds", all("least" in row[1] for row in cells(page, "peaks")))
+        report.check("a lost node makes peaks lower bounds", all("≥" in row[1] for row in cells(page, "peaks")))
         report.equal("the lists fit 390 px", page.evaluate("document.documentElement.scrollWidth"), 390)
         report.equal("names stay text, without browser errors", (page.locator("img").count(), complaints), (0, []))
         page.close()

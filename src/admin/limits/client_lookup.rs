@@ -134,26 +134,33 @@ fn name_search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
         matches!(rule.count_by, CountBy::Descriptor | CountBy::Credential)
             || rule.count_by.key_parts().len() > 1
     };
-    let address = name.parse::<IpAddr>().ok();
-    let network = address.map(|it| IpPrefixes::default().identity(it).to_string());
-    let spellings = [name.to_owned(), format!("consumer {name}")];
-    let has_body_part = limiter.rules().iter().any(|(_, rule)| {
-        has_parts(rule)
-            && rule
-                .count_by
-                .key_parts()
-                .iter()
-                .any(|part| matches!(part, KeyPart::Body(_)))
-    });
-    let folded = has_body_part.then(|| KeyPart::fold_body_value(name));
-    let spellings = spellings.into_iter().chain(network).chain(folded);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
-    let terms = spellings.filter(|_| is_needed).map(|it| hash_search_term(&it));
     SurveyQuery {
-        search_term_hashes: terms.collect(),
+        search_term_hashes: if is_needed {
+            search_terms(limiter, name)
+        } else {
+            Vec::new()
+        },
         top_key_count: SurveyQuery::REPLY_ENTRIES_MAX,
         ..SurveyQuery::default()
     }
+}
+
+/// Returns the hashes of the spellings of `name` in recorded names.
+pub(super) fn search_terms(limiter: &Limiter, name: &str) -> Vec<u128> {
+    let mut spellings = vec![name.to_owned(), format!("consumer {name}")];
+    if let Ok(address) = name.parse::<IpAddr>() {
+        spellings.extend([
+            address.to_string(),
+            IpPrefixes::default().identity(address).to_string(),
+        ]);
+    }
+    let has_body_part = limiter.rules().iter().any(|(_, rule)| {
+        let parts = rule.count_by.key_parts();
+        parts.len() > 1 && parts.iter().any(|part| matches!(part, KeyPart::Body(_)))
+    });
+    spellings.extend(has_body_part.then(|| KeyPart::fold_body_value(name)));
+    spellings.iter().map(|it| hash_search_term(it)).collect()
 }
 
 fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash]) -> Vec<CandidateKeys> {

@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str, &str); 8] = [
     ("weir", "Evaluation", "demo echo compare sim"),
     ("weir", "Shell and editor support", "completions man schema"),
     ("weir limits", "Rules", "list set unset"),
-    ("weir limits", "Clients", "top show clients reset"),
+    ("weir limits", "Clients", "top show denials peaks clients reset"),
     ("weir limits", "Bans", "ban unban bans"),
 ];
 

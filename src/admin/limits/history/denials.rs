@@ -2,15 +2,18 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use weir_core::clients::{SurveyExtension, SurveyQuery, hash_search_term};
-use weir_core::{IpPrefixes, KeyHash, UnixMillis};
+use weir_core::clients::{SurveyExtension, SurveyQuery};
+use weir_core::decide::Limiter;
+use weir_core::{CountBy, KeyHash, UnixMillis};
 use weir_node::RuleCounters;
-use weir_node::history::{ClusterDenial, DenialQuery, DenialsReply, HistoryQuery, merge_denials};
+use weir_node::history::{
+    ClusterDenial, DenialCause, DenialQuery, DenialsReply, HistoryQuery, merge_denials,
+};
 
 use super::query::{HistoryParams, Replies, ask_all_nodes, missing_nodes_note};
+use crate::limits::client_lookup::search_terms;
 use crate::limits::family::RuleFamily;
 use crate::node::require_client_admin;
 use crate::views::{DenialView, DenialsView, rfc3339};
@@ -42,7 +45,11 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
         },
         request_id: params.request.clone(),
     };
-    let terms = params.client.as_deref().map(search_terms).unwrap_or_default();
+    let terms = params
+        .client
+        .as_deref()
+        .map(|name| search_terms(node.limiter(), name))
+        .unwrap_or_default();
     let question = HistoryQuery::Denials(query.clone());
     let replies = ask_all_nodes(&**node, &question, terms, SurveyExtension::value::<DenialsReply>).await?;
     let since = replies
@@ -60,10 +67,22 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
     }
     let mut denials = merge_denials(&replies.answers);
     let total = denials.len() as u64;
+    if total == 0 && params.client.is_some() {
+        let note = "Only an exact key or consumer is found: no range, and an address only under rules that count by it.";
+        notes.push(note.to_owned());
+    }
+    if denials.iter().any(|it| it.record.first_at < since)
+        && let Some((youngest, _)) = replies.answers.iter().find(|(_, it)| it.since == since)
+    {
+        notes.push(format!(
+            "Node {youngest} started then; earlier denials are those of the other nodes."
+        ));
+    }
     denials.truncate(params.rows_max);
     denials.sort_by_key(|it| Reverse(it.record.last_at));
     for ClusterDenial { record, .. } in &mut denials {
         let cause = &record.cause;
+        record.name = record.name.take().or_else(|| local_name(node.limiter(), cause));
         let is_found_by_key = query
             .client_keys
             .as_ref()
@@ -96,16 +115,12 @@ async fn client_keys(node: Arc<dyn Node>, name: String) -> Vec<u128> {
     keys.await.ok().flatten().unwrap_or_default()
 }
 
-/// Returns the hashes of the spellings of `name` in recorded names.
-fn search_terms(name: &str) -> Vec<u128> {
-    let mut spellings = vec![name.to_owned(), format!("consumer {name}")];
-    if let Ok(address) = name.parse::<IpAddr>() {
-        spellings.extend([
-            address.to_string(),
-            IpPrefixes::default().identity(address).to_string(),
-        ]);
-    }
-    spellings.iter().map(|it| hash_search_term(it)).collect()
+/// Returns this node's name for the client of a peer's denial, unless it may be a credential.
+fn local_name(limiter: &Limiter, cause: &DenialCause) -> Option<String> {
+    let rules = limiter.rules();
+    let (_, rule) = rules.iter().find(|(_, rule)| rule.name == cause.rule)?;
+    let is_public = rule.count_by != CountBy::Descriptor && !limiter.clients().counts_credentials(rule);
+    limiter.clients().name(KeyHash(cause.key?)).filter(|_| is_public)
 }
 
 fn completeness_notes(replies: &Replies<DenialsReply>, query: &DenialQuery) -> Vec<String> {

@@ -39,7 +39,14 @@ pub(crate) async fn get(node: &Arc<dyn Node>, query: &str) -> Result<PeaksView, 
         .rule
         .ok_or_else(|| AdminError::Invalid(required.to_owned()))?;
     let rules = node.limiter().rules();
-    let family = RuleFamily::find(&rules, &name)?;
+    let family = RuleFamily::find(&rules, &name).map_err(|error| {
+        match node.limiter().clients().limit_names().contains(&name) {
+            true => AdminError::Invalid(format!(
+                "`{name}` is a named limit; only configured rules have peaks"
+            )),
+            false => error,
+        }
+    })?;
     let named = family.members.iter().copied().find(|(_, rule)| rule.name == name);
     let (index, rule) = named.unwrap_or((family.rule_index, family.rule));
     let mut found = RulePeaks::query(node, index, rule, params.duration).await?;
@@ -52,7 +59,7 @@ pub(crate) async fn get(node: &Arc<dyn Node>, query: &str) -> Result<PeaksView, 
         let plans = family.members.iter().filter(|it| it.0 != index);
         let plans = Vec::from_iter(plans.map(|(_, plan)| plan.name.as_str())).join(", ");
         found.notes.push(format!(
-            "The clients of these plans are listed under their names: {plans}."
+            "These plans have their own peaks, which are not included: {plans}."
         ));
     }
     let mut limits = Vec::new();
@@ -92,7 +99,7 @@ impl RulePeaks {
         }));
         let rules = limiter.rules();
         let family = RuleFamily::find(&rules, &rule.name)?;
-        let is_local = rule.mode_in(limiter.mode()) == SyncMode::Local;
+        let mode = rule.mode_in(limiter.mode());
         let mut found = Self::default();
         for (limit, counter, survey) in surveys {
             let replies = survey
@@ -100,7 +107,9 @@ impl RulePeaks {
                 .map_err(|error| AdminError::Unavailable(error.to_string()))??;
             let answers = Vec::from_iter(replies.answers.into_iter().map(|(_, reply)| reply));
             let since = UnixMillis(answers.iter().map(|it| it.since).fold(start, u64::max));
-            let mut peaks = merge_peaks(&answers, replies.missing.is_empty());
+            // In bounded mode, a node cannot tell its own hits from its grants.
+            let is_complete = replies.missing.is_empty() && mode != SyncMode::Bounded;
+            let mut peaks = merge_peaks(&answers, is_complete);
             // Plans can share the counter of their rule.
             peaks.clients.retain(|client| {
                 let plan = family
@@ -120,7 +129,7 @@ impl RulePeaks {
                 limit,
                 since,
                 peaks,
-                limit_multiplier: if is_local { nodes } else { 1 },
+                limit_multiplier: if mode == SyncMode::Local { nodes } else { 1 },
             });
         }
         found.add_notes(rule);

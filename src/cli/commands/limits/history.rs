@@ -86,7 +86,7 @@ pub(super) fn format_request(view: &DenialsView, units: &RuleUnits) -> String {
         ];
         format_notes(&Vec::from_iter(lines.into_iter().flatten()))
     });
-    explanations.collect::<Vec<_>>().join("\n")
+    explanations.collect::<Vec<_>>().join("\n") + &format_notes(&view.notes)
 }
 
 fn explain_reason(reason: &str) -> &'static str {
@@ -129,7 +129,7 @@ fn format_limit_peaks(rule: &str, peaks: &LimitPeaks, units: &RuleUnits) -> Stri
         let cells = [
             client_label(it.name.as_deref(), Some(&it.key)),
             lower_bound(amount(it.demand), it.exact),
-            share,
+            lower_bound(share, it.exact),
             whole_seconds(&it.window_start),
         ];
         table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
