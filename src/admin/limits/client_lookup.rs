@@ -287,6 +287,9 @@ fn select_report_keys(
                     !has_non_client_key(family.rule) || is_derived && family.rule.count_by != CountBy::All;
                 if is_per_client || status == LimitStatus::Exhausted {
                     selected.push((status, index, key));
+                    if !is_per_client && family.rule.count_by != CountBy::All {
+                        report.shared_keys.push(key.to_string());
+                    }
                     checked.extend(is_derived.then_some(family.rule.name.as_str()));
                 }
             }
@@ -326,7 +329,7 @@ fn qualify_prediction(
         }
         if status == LimitStatus::Exhausted && !rule.options.shadow {
             let conditions = admin.rule_conditions(rule, &report.client);
-            is_denied = true;
+            is_denied |= !report.shared_keys.contains(&key.to_string());
             notes.extend(conditions.map(|it| {
                 format!(
                     "Rule \"{}\" denies only the requests that it applies to ({it}).",

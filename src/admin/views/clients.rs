@@ -67,6 +67,9 @@ pub struct ClientReport {
     /// Whether the next request can be denied even if all `windows` admit it. `notes` has the reasons.
     #[serde(default)]
     pub is_partial: bool,
+    /// The keys in `windows` that stand for a part of the service, such as a path, which the client may not use.
+    #[serde(default)]
+    pub shared_keys: Vec<String>,
 }
 
 /// The body of `PUT` and `PATCH /v1/limits/RULE/client`, and of `POST /v1/limits/RULE/ban`.

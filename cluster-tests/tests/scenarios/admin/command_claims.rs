@@ -396,6 +396,18 @@ async fn every_command_agrees_with_the_traffic_of_every_key_source() {
         for (name, truth) in names.iter().zip(&truths) {
             verify_denials(nodes.choose(&mut random).unwrap(), rule, name, truth).await;
         }
+        if rule == "path" {
+            assert_output(
+                &nodes[0],
+                &format!("ban, path, {}, --for=1h", names[0]),
+                0,
+                "is banned",
+            )
+            .await;
+            assert_eq!(setup.send(&nodes[0], rule, 0).await.unwrap().0, 429);
+            truths[0].denied_by_ban += 1;
+            assert_output(&nodes[1], "show, idle", 0, "denies some requests of all clients").await;
+        }
         if rule != NAMED {
             verify_peaks_and_dry_run(
                 nodes.choose(&mut random).unwrap(),

@@ -19,8 +19,11 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
         return format!("{name} is rejected with 403 by the deny list of \"{list}\".");
     }
     let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
+    let is_shared = |window: &ClientWindowView| view.shared_keys.contains(&window.counted.key);
     let blockers = view.windows.iter().filter(|it| !it.admits && !it.shadow);
-    let Some(blocker) = blockers.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
+    let Some(blocker) =
+        blockers.max_by_key(|window| (!is_shared(window), is(window, "ban"), window.reset_seconds))
+    else {
         return match view.is_partial {
             true => format!("None of the limits below denies the next request from {name}."),
             false => format!("The next request from {name} will be admitted."),
@@ -29,6 +32,9 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
     let rule = sanitize(blocker.counted.rule.as_deref().unwrap_or("?"));
     let key = key_label(view, &blocker.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
     let time = format_duration(Duration::from_secs(blocker.reset_seconds));
+    if is_shared(blocker) {
+        return format!("Rule \"{rule}\" denies some requests of all clients{key}.");
+    }
     if is(blocker, "ban") {
         return format!("{name} is banned by rule \"{rule}\"{key} for another {time}.");
     }
