@@ -110,7 +110,7 @@ impl Setup {
             let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
             anyhow::Ok(Arc::new(config.with_client_auth_cert(vec![certificate.into()], key)?).into())
         });
-        let tls = json!({"cert": server.cert.pem(), "key": server.signing_key.serialize_pem(), "client_ca": client_ca});
+        let tls = json!({"certificates": [{"cert": server.cert.pem(), "key": server.signing_key.serialize_pem()}], "client_ca": client_ca});
         let mut routes = Vec::new();
         let mut rules = Vec::new();
         for (rule, by, _) in SOURCES.into_iter().filter(|it| it.0 != NAMED) {
