@@ -106,8 +106,8 @@ async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
     let row = tried.lines().last().expect("a row").split_whitespace();
     assert_eq!(
         row.take(4).collect::<Vec<_>>(),
-        ["4/year", "1", "1", "0"],
-        "{tried}"
+        ["4/year", "1", "1", "1"],
+        "the client sent six requests: {tried}"
     );
     let tried = weir_stdout(&cluster.nodes[0], "limits set default 4/hour --dry-run").await;
     assert!(

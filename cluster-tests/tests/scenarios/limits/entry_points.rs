@@ -107,10 +107,15 @@ async fn start_cluster(rules: &str) -> (Cluster, Vec<EntryPointAddresses>) {
     };
     let routes = names.map(route).collect::<std::collections::BTreeSet<_>>();
     let config = format!("{CONFIG}{rules}routes: [{}]", Vec::from_iter(routes).join(", "));
-    let builder = Cluster::with_limit(1)
+    let mut builder = Cluster::with_limit(1)
         .without_rate_limit()
         .listen_from_config()
         .worker_threads(1);
+    // Nodes exchange the names of clients only in encrypted gossip.
+    let key = String::from_utf8(binary::run_weir(&["keygen"]).stdout).expect("a key is text");
+    for index in 0..3 {
+        builder = builder.environment(index, vec![("WEIR_GOSSIP_KEY".to_owned(), key.trim().to_owned())]);
+    }
     let cluster = builder.with_gossip_proxy(1).config_yaml(&config).start().await;
     let nodes = join_all(cluster.nodes.iter().map(fetch_entry_point_addresses)).await;
     (cluster, nodes)
