@@ -16,7 +16,7 @@ use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::{Captures, MatchTarget, RequestAttrs};
 use crate::route::{
-    ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RouteOutcome, RouteState,
+    ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RequestHost, RouteOutcome, RouteState,
     is_misdirected, may_keep_dot_segments,
 };
 
@@ -123,13 +123,12 @@ fn route_all_readings<'c>(
 }
 
 impl<'c> RoutedRequest<'_, 'c> {
-    /// Returns the request attributes that rate limit rules read, with no authenticated caller set. `host` is the `Host` header
-    /// after `normalize_host`.
+    /// Returns the request attributes that rate limit rules read, with no authenticated caller set.
     #[inline]
     pub(super) fn request_attrs<'a>(
         &'a self,
         destination: &'a Destination,
-        host: &'a str,
+        host: &'a RequestHost<'a>,
     ) -> RequestAttrs<'a> {
         let (context, request) = (self.context, self.request);
         RequestAttrs {

@@ -31,7 +31,7 @@ pub(crate) use destination::{Destination, WeightedSplit};
 pub(crate) use direct_response::DirectResponse;
 pub(crate) use llm::LlmRoute;
 pub(crate) use matching::candidate::{MatchInput, meets_conditions};
-pub(crate) use matching::host::normalize_host;
+pub(crate) use matching::host::RequestHost;
 pub(crate) use matching::misdirected::is_misdirected;
 pub(crate) use matching::router::{MatchedRoute, Router};
 pub(crate) use path::dot_segments::may_keep_dot_segments;

@@ -17,7 +17,7 @@ use crate::exchange::response::reply::LocalReply;
 use crate::local_reply::Rejection;
 use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::policy::authentication;
-use crate::route::{Destination, DirectResponse, RouteOutcome, normalize_host};
+use crate::route::{Destination, DirectResponse, RequestHost, RouteOutcome};
 use crate::runtime::deferred::{Deferred, ready_later, ready_now};
 
 /// A future for the target of a request, or for the local reply that Weir sends instead.
@@ -66,7 +66,7 @@ fn try_admit<'c>(
         return Ok(ControlFlow::Break(routed.action(destination)?));
     }
     let (context, shared) = (routed.context, routed.context.shared());
-    let host = normalize_host(routed.host);
+    let host = RequestHost::new(routed.host);
     let subject = request_attrs(authed, destination, &host);
     // An unreadable field explains the rejection better than `missing: deny`.
     let mut charges = limits.build_charges(context, plan, &subject).map_err(|denied| {
@@ -143,7 +143,7 @@ async fn finish_admission<'c>(
             deciding.await
         }
     };
-    let host = normalize_host(routed.host);
+    let host = RequestHost::new(routed.host);
     let subject = request_attrs(authed, destination, &host);
     limits.record_decision(context, decision, charges, plan, &subject)?;
     resolve_forward_target(authed, undecided.route_action)
@@ -153,7 +153,7 @@ async fn finish_admission<'c>(
 fn request_attrs<'a>(
     authed: &'a AuthenticatedRequest<'_, '_>,
     destination: &'a Destination,
-    host: &'a str,
+    host: &'a RequestHost<'a>,
 ) -> RequestAttrs<'a> {
     RequestAttrs {
         caller: authed.caller.clone(),

@@ -19,7 +19,7 @@ use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
 use crate::protocol::headers::sanitize::drop_with_aliases;
 use crate::rate_limit::charge::{Charges, RequestAttrs};
-use crate::route::{Destination, normalize_host};
+use crate::route::{Destination, RequestHost};
 use crate::state::shared::ProxyShared;
 
 /// A failed login is not served, so it is on no usage report.
@@ -224,6 +224,6 @@ fn with_request_attrs<R>(
     }
     read(&RequestAttrs {
         headers: &headers,
-        ..routed.request_attrs(destination, &normalize_host(routed.host))
+        ..routed.request_attrs(destination, &RequestHost::new(routed.host))
     })
 }

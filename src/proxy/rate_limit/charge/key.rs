@@ -197,7 +197,7 @@ fn find_identity<'s>(
     Ok(match part {
         CountBy::Ip => key.ip_prefixes.identity(subject.client_ip),
         // The normalized host is independent of the client's spelling and HTTP version.
-        CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.as_bytes()),
+        CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.normalized().as_bytes()),
         CountBy::Header(name) => {
             let lines = subject.headers.get_all(name).iter();
             Identity::Header(unique_value(lines.map(HeaderValue::as_bytes))?)

@@ -9,6 +9,7 @@ use weir_config::{QuotaRule, UrlScheme};
 
 use super::Captures;
 use crate::rate_limit::body::BodyFields;
+use crate::route::RequestHost;
 use crate::transport::tls::ClientCertificate;
 
 /// The attributes of a request that rate limit selectors and keys read.
@@ -29,8 +30,7 @@ pub(crate) struct RequestAttrs<'r> {
     pub(crate) target: MatchTarget<'r>,
     /// The request's header fields, as the client sent them.
     pub(crate) headers: &'r HeaderMap,
-    /// The requested host, in the form that routes match.
-    pub(crate) host: &'r str,
+    pub(crate) host: &'r RequestHost<'r>,
     /// The path that selectors match.
     pub(crate) path: &'r str,
     /// The form of the path that is used as a rate limit key.

@@ -1,6 +1,29 @@
 //! Normalizes the host of a request for matching.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
+
+/// The host of a request, which is normalized only if a rule counts by it.
+pub(crate) struct RequestHost<'h> {
+    sent: &'h str,
+    lowercase: OnceCell<String>,
+}
+
+impl<'h> RequestHost<'h> {
+    pub(crate) fn new(sent: &'h str) -> Self {
+        Self {
+            sent,
+            lowercase: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn normalized(&self) -> &str {
+        match normalize_host(self.sent) {
+            Cow::Borrowed(host) => host,
+            Cow::Owned(host) => self.lowercase.get_or_init(|| host),
+        }
+    }
+}
 
 /// Returns `host` in lowercase, without a port or a trailing dot.
 pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {

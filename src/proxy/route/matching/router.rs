@@ -219,12 +219,14 @@ impl HostIndex {
     /// Calls `find` on the path tries for `host` in order of precedence, and returns the first result. `host` may have a port
     /// and any case.
     fn find_by_host<T>(&self, host: &str, find: impl Fn(&PathTrie) -> Option<T>) -> Option<T> {
-        let host = &*normalize_host(host);
         let named = !(self.exact.is_empty()
             && self.by_parent_domain.is_empty()
             && self.by_suffix.is_empty()
             && self.by_prefix.is_empty());
-        if named && host.len() <= HOST_BYTES_MAX {
+        if named
+            && let host = &*normalize_host(host)
+            && host.len() <= HOST_BYTES_MAX
+        {
             let dots = || host.match_indices('.').map(|(dot, _)| dot);
             let parents = dots().filter_map(|dot| host.get(dot + 1..));
             let below = parents.filter_map(|parent| self.by_suffix.get(parent));
