@@ -79,7 +79,7 @@ fn each_wrong_part_of_a_route_is_reported_with_its_remedy() {
         (
             "headers: {Host: a}",
             "w.yaml:3:45: routes[0].headers.Host: the `Host` header cannot be matched in `headers`; use \
-             `hosts`",
+             `hosts` on a route",
         ),
         (
             "headers: {x-a: '1', X-A: '2'}",
