@@ -98,7 +98,7 @@ impl Replication {
             match settlement_rows.filter(|_| !view.bounded) {
                 // After a switch to local mode, peers still have the earlier holds, and would count them after a switch back.
                 Some(keys) if view.replicated || self.is_published(&keys[0]) => {
-                    self.publish_settlements(keys)
+                    self.publish_settlements(keys);
                 }
                 None if view.replicated => self.append_to_log(row, &view),
                 _ => {}
