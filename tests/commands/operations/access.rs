@@ -8,7 +8,7 @@ const BASE: &str = "node_id: a\nlog: {json: true}\n";
 const UPSTREAM: &str = "upstreams: [{name: app, targets: 'http://127.0.0.1:9'}]\n";
 
 /// Each setting that names an input file, in a configuration where that file is `FILE`.
-const INPUTS: [(&str, &str); 9] = [
+const INPUTS: [(&str, &str); 10] = [
     (
         "listen[].tls.certificates[].cert",
         "listen: [{address: '127.0.0.1:0', tls: {certificates: [{cert: FILE, key: a.key}]}}]",
@@ -27,6 +27,10 @@ const INPUTS: [(&str, &str); 9] = [
         "consumers: [{name: a, tokens: [{issuer: a, jwks: 'https://127.0.0.1:9/keys', ca: FILE}]}]",
     ),
     ("consumers_file", "consumers_file: FILE"),
+    (
+        "rules[].denied.template_file",
+        "rules: [{name: page, windows: 5/minute, denied: {content_type: text/plain, template_file: FILE}}]",
+    ),
     (
         "upstreams[].tls.ca_file",
         "upstreams: [{name: app, targets: 'https://127.0.0.1:9', tls: {ca_file: FILE}}]",
@@ -104,7 +108,11 @@ fn every_input_file_of_the_reference_is_rejected_if_missing_empty_or_unreadable(
             )
             .unwrap();
             let (is_valid, text) = weir(directory.path(), &["check", "-c", "weir.yaml"], &[]);
-            assert!(!is_valid && text.contains(file), "{setting}: {file}: {text}");
+            if setting.ends_with("template_file") && file == "commented" {
+                assert!(is_valid, "a template has no comments: {text}");
+            } else {
+                assert!(!is_valid && text.contains(file), "{setting}: {file}: {text}");
+            }
         }
     }
 }
