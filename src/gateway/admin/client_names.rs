@@ -43,7 +43,10 @@ pub(crate) fn for_each_identity(
     let texts: Vec<_> = parts
         .iter()
         .zip(texts)
-        .map(|(part, text)| config.normalize_key_value(part, text))
+        .map(|(part, text)| match part {
+            KeyPart::Body(_) => Some(weir_proxy::body_field::normalize(text).into()),
+            _ => config.normalize_key_value(part, text),
+        })
         .collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {

@@ -52,7 +52,7 @@ fn reject_range(config: &Config, rule: &Rule, name: &str, values: &[Identity<'_>
         if bits < counted && values.contains(&prefixes.identity(address)) {
             return Err(format!(
                 "`{range}` is not one client, because rule `{}` counts each /{counted} separately. Name one address, or use a rule with \
-                 `{setting}: {bits}`. To block the range, add it to `limits.deny` and reload",
+                 `{setting}: {bits}`. In the configuration, `limits.deny` and a plan's `for` accept ranges",
                 rule.name
             ));
         }
@@ -84,6 +84,11 @@ fn warnings(
             _ if is_counted => continue,
             _ if !can_match(config, rule, part, value) => {
                 format!("`{value}` can never match: no request under this rule has that value")
+            }
+            Identity::Consumer(name) if find_consumer(config, name).is_none() => {
+                format!(
+                    "`{name}` matches only calls to the rate limit service: the configuration has no such consumer"
+                )
             }
             _ if value
                 .to_string()

@@ -441,6 +441,7 @@ async fn assert_output(node: &Node, args: &str, code: i32, expected: &str) -> St
 async fn commands_and_reloads_state_the_limits_of_their_effect() {
     let config = "listen: 127.0.0.1:0
 rules:
+- {name: account, by: 'body:email', windows: 9/year}
 - {name: address, windows: 9/year}
 - {name: network, ipv4_prefix: 24, windows: 9/year, for: 'path:/a'}
 - {name: plan, by: consumer, windows: [5/day, 9/year]}
@@ -449,7 +450,7 @@ rules:
     let mut cluster = start_cluster(config).await;
     let node = &cluster.nodes[0];
     for (args, code, expected) in [
-        ("show, acme", 0, "None of the limits below denies"),
+        ("show, acme", 0, "No limit below is known to deny"),
         (
             "show, acme",
             0,
@@ -460,6 +461,8 @@ rules:
             1,
             "counts each /32 separately",
         ),
+        ("ban, account, \u{ff25}ve, --for=1h", 0, "is banned"),
+        ("show, eve", 0, "is banned by rule \"account\""),
         ("reset, address, 2001:db8::/48", 1, "`ipv6_prefix: 48`"),
         ("ban, network, 203.0.113.0/24, --for=1h", 0, "applies to (`for`)"),
         ("show, 203.0.113.9", 0, "\"network\" denies only the requests"),

@@ -25,7 +25,7 @@ fn describe_next_request_outcome(view: &ClientReport) -> String {
         blockers.max_by_key(|window| (!is_shared(window), is(window, "ban"), window.reset_seconds))
     else {
         return match view.is_partial {
-            true => format!("None of the limits below denies the next request from {name}."),
+            true => format!("No limit below is known to deny the next request from {name}."),
             false => format!("The next request from {name} will be admitted."),
         };
     };
