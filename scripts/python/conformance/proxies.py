@@ -41,7 +41,7 @@ SURROUNDINGS = {
         "trusted_proxies: [": f"{CDN}, ",
         "routes:\n": "  - {name: api, path_prefix: /api, upstream: app, auth: on}\n"
         "  - {name: old, path_prefix: /old, redirect: {host: new.test, port: 81, status: 308}}\n"
-        "  - {name: gone, path: /gone, respond: {status: 410}}\n"
+        "  - {name: gone, path: /gone, query: {v: old}, respond: {status: 410}}\n"
         "  - {name: open, hosts: [open.test], upstream: app}\n"
         "  - {name: export, path: /export, upstream: app}\n",
         "rules:\n": "  - {name: export, route: export, rate: 60/hour, burst: 1, queue: {wait: 5m}}\n",
@@ -296,12 +296,17 @@ def uploads_and_redirects(report: Report, front: Front, app: App) -> None:
 
 def unusual_requests(report: Report, front: Front) -> None:
     client = next(CLIENTS)
+    # HAProxy rejects a raw non-ASCII target by itself.
+    is_haproxy = front.name.startswith("haproxy")
+    websocket = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: "
     for head, status in (
-        ("GET /?q=é HTTP/1.1\r\nHost: a", 200),
-        ("GET /api?q=é HTTP/1.1\r\nHost: a", 401),
-        ("GET /api HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a", 401),
+        ("GET /?q=é HTTP/1.1\r\nHost: a", 400 if is_haproxy else 200),
+        ("GET /api?q=é HTTP/1.1\r\nHost: a", 400 if is_haproxy else 401),
+        (f"GET /api HTTP/1.1\r\nHost: a\r\n{websocket}{'A' * 22}==", 401),
         ("GET /empty HTTP/1.1\r\nHost: a\r\nX-Empty:\r\nTE: trailers", 200),
-        ("GET /gone HTTP/1.1\r\nHost: a", 410),
+        # The query reaches both Weir and the application.
+        ("GET /gone?v=old HTTP/1.1\r\nHost: a", 410),
+        ("GET /forbidden?v=old HTTP/1.1\r\nHost: a", 200),
         ("GET / HTTP/1.0\r\nHost: a", 200),
         ("GET / HTTP/1.0", 400),
     ):
