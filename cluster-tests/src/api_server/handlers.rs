@@ -58,7 +58,7 @@ impl Server {
             let fault = store.faults.get(&plural).copied();
             if matches!(
                 fault,
-                Some(Fault::Status(_) | Fault::Throttled | Fault::CrdNotInstalled)
+                Some(Fault::Status(_) | Fault::Throttled | Fault::CrdNotInstalled | Fault::Forbidden)
             ) {
                 store.record_fault(&plural);
             }

@@ -73,6 +73,8 @@ pub(crate) enum SourceEvent {
     Deleted(Name),
     /// The resource type is not installed in the cluster.
     NotInstalled,
+    /// The list was denied, and discovery lacks the resource type. An API server that is still starting answers so too.
+    ForbiddenOrNotInstalled,
     /// The watch is established.
     Watching,
     /// The list or watch failed, for the given reason.

@@ -134,6 +134,19 @@ impl Store {
                 self.replace_source_objects(source, objects);
                 SourceState::Watching
             }
+            // Removing a resource type deletes its objects first, so known objects show that it still exists.
+            SourceEvent::ForbiddenOrNotInstalled => {
+                let has_objects = self
+                    .objects
+                    .iter(source.kind)
+                    .any(|(name, _)| source.covers(name));
+                let change = if has_objects && state.is_listed() {
+                    SourceEvent::Forbidden
+                } else {
+                    SourceEvent::NotInstalled
+                };
+                return self.apply(source, change);
+            }
             SourceEvent::NotInstalled => {
                 self.replace_source_objects(source, Vec::new());
                 SourceState::Watching

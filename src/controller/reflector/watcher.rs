@@ -125,7 +125,11 @@ impl Watcher {
                     continue;
                 }
                 Err(failure) if self.is_not_installed(&failure).await? => {
-                    self.send_event(SourceEvent::NotInstalled).await;
+                    self.send_event(match failure.kind() {
+                        ErrorKind::Forbidden => SourceEvent::ForbiddenOrNotInstalled,
+                        _ => SourceEvent::NotInstalled,
+                    })
+                    .await;
                     if self.last_error.replace(ErrorKind::NotFound) != Some(ErrorKind::NotFound) {
                         let objects = self.source.kind.resource().plural;
                         info!(

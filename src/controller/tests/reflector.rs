@@ -141,11 +141,20 @@ async fn a_kind_that_the_cluster_does_not_know_is_looked_for_until_it_does() {
 
 #[tokio::test]
 async fn a_404_from_a_proxy_removes_nothing() {
+    assert_fault_removes_nothing(Fault::Status(404)).await;
+}
+
+#[tokio::test]
+async fn an_api_server_that_has_not_loaded_rbac_and_discovery_removes_nothing() {
+    assert_fault_removes_nothing(Fault::Forbidden).await;
+}
+
+async fn assert_fault_removes_nothing(fault: Fault) {
     let server = Server::start().await;
     put_sample_objects(&server);
     let node = Node::start(controller_options(&server).await);
     node.wait_for_sync(&server).await;
-    server.set_fault("HTTPRoute", Fault::Status(404));
+    server.set_fault("HTTPRoute", fault);
     server.set_down(true);
     server.set_down(false);
     wait_until("routes are asked for", || {
