@@ -99,7 +99,7 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
 }
 
 /// Parses an IP address. Also accepts the network notation in which `weir limits top` shows client addresses.
-fn parse_address(text: &str) -> Option<IpAddr> {
+pub(super) fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }
 

@@ -8,7 +8,7 @@ use weir_core::{
     CountBy, Identity, IdentityHasher, KeyHash, KeyPart, MissingKeyPolicy, PartOrder, Rule, RuleScope,
 };
 
-use super::client_names::{KEY_PART_SEPARATOR, find_consumer, for_each_identity};
+use super::client_names::{KEY_PART_SEPARATOR, find_consumer, for_each_identity, parse_address};
 
 /// Implements [`weir_admin::ClientAdmin::check_name`]. `is_counted` tells that requests have had `key`.
 pub(super) fn check_name(
@@ -90,12 +90,7 @@ fn warnings(
                     "`{name}` matches only calls to the rate limit service: the configuration has no such consumer"
                 )
             }
-            _ if value
-                .to_string()
-                .split('/')
-                .next()
-                .is_some_and(|it| it.parse::<IpAddr>().is_ok()) =>
-            {
+            _ if parse_address(&value.to_string()).is_some() => {
                 format!("`{value}` is read as that value, not as the client's address")
             }
             _ => continue,
@@ -210,9 +205,7 @@ pub(super) fn unchecked_rules(config: &Config, name: &str, checked: &[&str]) -> 
 
 fn attributes<'c>(config: &'c Config, name: &str) -> ClientAttributes<'c> {
     ClientAttributes {
-        address: name
-            .split(KEY_PART_SEPARATOR)
-            .find_map(|it| it.split('/').next()?.parse().ok()),
+        address: name.split(KEY_PART_SEPARATOR).find_map(parse_address),
         consumer: name
             .split(KEY_PART_SEPARATOR)
             .find_map(|it| find_consumer(config, it)),
