@@ -38,7 +38,7 @@ NOT_RUN = {
     r"\b(kubectl|helm|podman) |scripts/build-image": "needs a Kubernetes cluster or a container engine",
     r"\b(apt-get|systemctl|journalctl) |/etc/bash_completion|scripts/faults": "needs root or systemd",
     r"\benvoy --|--redis |^docs/llm.md python": "needs another product",
-    r"\bcargo ": "needs a Rust build",
+    r"\bcargo |scripts/demo": "needs a Rust build",
     r"\bweir (demo|compare)\b": "takes too long; cluster-tests runs both commands",
     r"\bweir roster forget|--window previous": "needs a lost node, or a month of history",
     r"^\S+ text\n": "a formula or a message",
