@@ -5,7 +5,6 @@
 //!
 //! - A **label** stores the name of a tier, or the period of a meter, under its ID.
 //! - A [`MeterTierAndLimit`] stores the tier and the limit of one window of a meter. A client with another tier or limit has its own.
-//!   The tier is in [`TierHistory::current`], and the limit in [`TierHistory::previous_tier_id`].
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -22,6 +21,9 @@ use crate::decide::{Charge, Decision, Reservation};
 const INHERITED_PERIOD_KEY: KeyHash = KeyHash(1);
 
 /// The tier and the limit of the last request in a meter row.
+///
+/// It is stored as the `TierHistory` of a profile record, with `tier` in `current` and `limit` in `previous_tier_id`. Released
+/// versions read this encoding from gossip and snapshots, so it must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MeterTierAndLimit {
     /// The [`tier_id`](super::tier_id).
