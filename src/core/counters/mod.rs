@@ -2,11 +2,13 @@
 //!
 //! - `lease_state`: the lease parameters of all rows, and the lease of one row.
 //! - `bucket_levels`: stores the balance of a pool's token bucket in the table.
+//! - `shortfalls`: the bounded rows that deny below their limit.
 //! - `released`: the public API methods that forward to the table.
 
 mod bucket_levels;
 pub(crate) mod lease_state;
 mod released;
+mod shortfalls;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use crate::decide::WaitQueues;
 use crate::gossip::heartbeat::Heartbeat;
 use crate::lease::pool::Pools;
 use crate::table::CounterTable;
+use shortfalls::AllowanceShortfalls;
 
 /// The counter table of a node, with its pools, client records, waiting requests and lease parameters.
 ///
@@ -27,6 +30,7 @@ pub struct Counters {
     client_store: Box<ClientStore>,
     wait_queues: Arc<WaitQueues>,
     lease_params: LeaseParams,
+    allowance_shortfalls: Box<AllowanceShortfalls>,
     heartbeat: Heartbeat,
 }
 
@@ -55,6 +59,7 @@ impl Counters {
             client_store: Box::new(ClientStore::new(rows)),
             wait_queues: waiting,
             lease_params: LeaseParams::default(),
+            allowance_shortfalls: Box::default(),
             heartbeat: Heartbeat::default(),
         }
     }
@@ -62,6 +67,10 @@ impl Counters {
     /// Returns the token buckets and concurrency limits.
     pub(crate) fn pools(&self) -> &Pools {
         &self.pools
+    }
+
+    pub(crate) fn allowance_shortfalls(&self) -> &AllowanceShortfalls {
+        &self.allowance_shortfalls
     }
 
     pub(crate) fn client_store(&self) -> &ClientStore {

@@ -16,7 +16,7 @@ use crate::gossip::rows::origin::Origins;
 const SUSPECTED_PEER_REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// An incident stays in `weir status` for this long.
-const INCIDENT_TTL: Duration = Duration::from_secs(60);
+pub(crate) const INCIDENT_TTL: Duration = Duration::from_secs(60);
 
 /// An event after which a limit may have been exceeded.
 #[derive(Clone, Debug, PartialEq, Eq)]

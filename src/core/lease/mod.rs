@@ -42,6 +42,7 @@ use pool::PoolKey;
 use pool::arbiter::PoolLeases;
 use window::WindowLeases;
 
+pub(crate) use self::health::INCIDENT_TTL;
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use pool::Permit;
 pub use window::participants::LeaseScope;

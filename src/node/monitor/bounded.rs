@@ -1,4 +1,4 @@
-//! Reports the bounded windows that admit nothing, or that have lost their guarantee.
+//! Reports the bounded windows that admit less than their limit, or that have lost their guarantee.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,6 +22,12 @@ impl Monitor {
     pub(super) fn bounded_mode_problems(&self, now: UnixMillis) -> Vec<Problem> {
         let mut problems = Vec::new();
         let denying = self.rules_without_allowance(now);
+        let mut reduced = self.limiter.rules_with_lost_allowance(now);
+        reduced.retain(|rule| !denying.contains(rule));
+        if !reduced.is_empty() {
+            let rules = join_names(reduced.into_iter());
+            problems.push(Problem::AllowanceLost { rules });
+        }
         if !denying.is_empty() {
             let rules = join_names(denying.into_iter());
             problems.push(Problem::NoAllowance { rules });

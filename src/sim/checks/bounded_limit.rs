@@ -40,6 +40,8 @@ pub(crate) struct LimitChecker {
     other_modes_allowed_after: Option<UnixMillis>,
     /// The time after which new windows must be decided in bounded mode, by the nodes that know of the switch.
     bounded_mode_required_after: Option<UnixMillis>,
+    /// The larger of the old and the new limit, once nodes have different configurations.
+    pub(crate) limit_during_change: Option<u64>,
     /// The number of admissions checked.
     pub(crate) admissions_checked: u64,
     /// The number of rows that reached exactly their limit.
@@ -60,6 +62,7 @@ impl LimitChecker {
     /// Records an admission, and fails if it exceeds the limit.
     pub(crate) fn check_admission(&mut self, admission: &RowAdmission) -> Result<(), String> {
         let RowAdmission { row, limit, hits, .. } = *admission;
+        let limit = self.limit_during_change.unwrap_or(limit);
         let totals = self.rows.entry(row).or_default();
         if admission.decided_in_bounded_mode {
             totals.bounded_mode_hits += hits;

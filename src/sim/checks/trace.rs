@@ -3,9 +3,14 @@
 fn describe_delta(delta: &weir_core::gossip::codec::Delta) -> String {
     let interval = delta.interval;
     let rows = delta.rows.iter();
-    let rows = Vec::from_iter(rows.map(|row| (row.version, row.key.key.0 & 0xffff, row.count)));
+    let rows = String::from_iter(rows.map(|row| {
+        format!(
+            "\n    {:x?} version {} of {:x?}: {:#x}",
+            row.key.key, row.version, row.key.rule, row.count
+        )
+    }));
     format!(
-        "delta {} ({},{}] complete at {} {rows:x?}",
+        "delta {} ({},{}] complete at {}{rows}",
         delta.log, interval.after, interval.to, delta.complete_at
     )
 }
@@ -18,14 +23,19 @@ pub(crate) fn describe_frame(frame: &[u8]) -> String {
     match decode(frame).map(|frame| frame.body) {
         Ok(Body::Deltas(deltas)) => {
             let deltas: Vec<_> = deltas.iter().map(describe_delta).collect();
-            deltas.join("; ")
+            deltas.join("\n")
         }
         Ok(Body::Digest(digest)) => {
             let held = digest.entries.iter();
             let held = Vec::from_iter(held.map(|e| format!("{} {} {:?}", e.log, e.confirmed, e.received)));
             format!("digest {held:?}")
         }
-        Ok(Body::Transfers(transfers)) => format!("transfers {transfers:?}"),
+        Ok(Body::Transfers(transfers)) => {
+            let lines = transfers
+                .iter()
+                .map(|it| format!("\n    {:x?} {:?}", it.key.key, it.kind));
+            format!("transfers{}", String::from_iter(lines))
+        }
         Err(error) => error.to_string(),
     }
 }

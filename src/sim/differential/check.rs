@@ -13,7 +13,7 @@ use super::scenario::{
 
 /// The longest time for which a client may be denied too early. It is also the longest time that a fault's effects may persist
 /// after the fault ends.
-const GRACE_PERIOD: Duration = Duration::from_secs(3);
+pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// The longest round trip on a local network.
 const LAN_ROUND_TRIP: Duration = Duration::from_millis(1);
 /// Absorbs the rounding of floating-point sums.

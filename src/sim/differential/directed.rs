@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use weir_core::SyncMode;
+
 use super::check::{AccuracyStats, check};
 use super::model::{Limit, LimitType};
 use super::run::{ReplyKind, simulate};
@@ -15,6 +17,7 @@ impl Scenario {
         let period = 3_600 * SECOND;
         let limit = Limit { kind, size, period };
         Self {
+            mode: SyncMode::Gossip,
             seed: 24,
             situation,
             situation_interval: SITUATION_STARTS_AT..SITUATION_STARTS_AT + 5 * SECOND,

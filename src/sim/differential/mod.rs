@@ -2,13 +2,14 @@
 //!
 //! `scenario` generates rules, requests and a situation from a seed, and `run` simulates them. `check` implements the table,
 //! and `model` the rules as the manual defines them. `directed` has scenarios that seeds rarely generate, and
-//! `combined` adds further events to a situation.
+//! `combined` adds further events to a situation. `bounded` runs those in bounded mode.
 //!
 //! `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the decisions and lease messages of one
 //! client. With `--nocapture`, each test prints how much it differs from a single node.
 //!
 //! If a seed fails, fix the cause or change the table. The checks have no tolerances of their own.
 
+mod bounded;
 mod check;
 mod combined;
 mod directed;
@@ -77,6 +78,18 @@ fn seeds() -> Range<u64> {
     })
 }
 
+/// Returns the selected seeds, or the default ones for combined scenarios with the `rare` ones.
+fn combined_seeds(rare: &[u64]) -> Vec<u64> {
+    if seeds() == (0..SEED_COUNT) {
+        seeds()
+            .take(COMBINED_SEED_COUNT)
+            .chain(rare.iter().copied())
+            .collect()
+    } else {
+        seeds().collect()
+    }
+}
+
 /// Runs the seeds of one fault class, and fails if any violates the fault table. With the default seeds, it stops at the first
 /// failure.
 fn assert_guarantees(row: FaultClass) {
@@ -126,19 +139,9 @@ fn a_full_table_costs_as_much_as_on_one_node() {
 
 #[test]
 fn combined_events_cost_no_more_than_the_fault_among_them() {
-    let count = if seeds() == (0..SEED_COUNT) {
-        COMBINED_SEED_COUNT
-    } else {
-        usize::MAX
-    };
     let mut stats = AccuracyStats::default();
     let mut failed = Vec::new();
-    for seed in seeds().take(count).chain(
-        RARE_COMBINED_SEEDS
-            .iter()
-            .copied()
-            .filter(|_| count == COMBINED_SEED_COUNT),
-    ) {
+    for seed in combined_seeds(RARE_COMBINED_SEEDS) {
         let mut scenario = Scenario::generate_combined(seed);
         let run = run::simulate(&scenario);
         scenario.change_interval.clone_from(&run.change_interval);

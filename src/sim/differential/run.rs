@@ -12,15 +12,15 @@ use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
 
 use super::model::{Limit, LimitType};
 use super::scenario::{
-    Arrival, CLUSTER_FORMED_AT, DENIALS_PER_BAN, Event, FaultClass, HitSource, MS, Rule, SECOND, Scenario,
-    Situation, TICK,
+    Arrival, CLUSTER_FORMED_AT, DENIALS_PER_BAN, Event, FaultClass, HOUR, HitSource, MS, Rule, SECOND,
+    Scenario, Situation, TICK,
 };
 use crate::cluster::cpu::{Cpu, FAILURE_TIMEOUT};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::LinkConfig;
 use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 use crate::requests::request::{Request, UpstreamExchange};
-use crate::world::config::WorldConfig;
+use crate::world::config::{BoundedWorldConfig, WorldConfig};
 use crate::world::state::World;
 
 /// The CPU time per byte of a datagram.
@@ -60,6 +60,8 @@ pub(super) struct RunResult {
     pub(super) arbiter_changes: Vec<Range<Duration>>,
     /// The interval in which the nodes applied the new limit because of events.
     pub(super) change_interval: Option<Range<Duration>>,
+    /// When the last restarted node began to serve.
+    pub(super) rollout_end: Duration,
     pub(super) datagram_count: u64,
 }
 
@@ -90,6 +92,7 @@ pub(super) struct Runner<'s> {
     /// The nodes that get requests.
     serving_nodes: Vec<usize>,
     rollout_steps: VecDeque<RolloutStep>,
+    rollout_end: Duration,
     arbiter_changes: Vec<Range<Duration>>,
     change_interval: Option<Range<Duration>>,
     findings: BTreeSet<&'static str>,
@@ -192,9 +195,13 @@ impl<'s> Runner<'s> {
                 loss: if is_lossy { 0.05 } else { 0.0 },
                 duplication: if is_lossy { 0.05 } else { 0.0 },
             },
-            // Clock steps stay within the hour.
-            starts_at: DEFAULT_WALL_CLOCK_ORIGIN
-                .plus(1_800 * SECOND * u32::from(!scenario.events.is_empty())),
+            starts_at: DEFAULT_WALL_CLOCK_ORIGIN.plus(match scenario.mode {
+                // The nodes take their shares at midnight, before the first request.
+                SyncMode::Bounded => 12 * HOUR - CLUSTER_FORMED_AT / 2,
+                // Clock steps stay within the hour.
+                _ => HOUR / 2 * u32::from(!scenario.events.is_empty()),
+            }),
+            bounded: (scenario.mode == SyncMode::Bounded).then(BoundedWorldConfig::default),
             judge: false,
             trace: traced_key.is_some(),
             detection: DETECTION_DELAY,
@@ -205,7 +212,7 @@ impl<'s> Runner<'s> {
             ..WorldConfig::quiet(
                 scenario.initial_node_count,
                 build_rules(scenario, scenario.rules[0].limit),
-                SyncMode::Gossip,
+                scenario.mode,
             )
         };
         let mut world = World::new(config, scenario.seed);
@@ -221,6 +228,7 @@ impl<'s> Runner<'s> {
             requests: scenario.arrivals.clone(),
             serving_nodes: (0..scenario.initial_node_count).collect(),
             rollout_steps: VecDeque::new(),
+            rollout_end: Duration::ZERO,
             arbiter_changes: Vec::new(),
             change_interval: None,
             findings: BTreeSet::new(),
@@ -264,6 +272,10 @@ impl<'s> Runner<'s> {
             );
             self.run_until(self.world.now() + TICK);
         }
+        if self.scenario.mode == SyncMode::Bounded {
+            // Nodes audit their denials after a delay.
+            self.run_until(self.world.now() + 3 * SECOND);
+        }
         self.record_findings();
         let replies = self.world.waits.decisions.iter().map(|(id, at, decision)| Reply {
             request: self.with_actual_duration(self.requests[*id], *at),
@@ -288,6 +300,7 @@ impl<'s> Runner<'s> {
             finding_codes: self.findings,
             change_interval: self.change_interval,
             arbiter_changes: self.arbiter_changes,
+            rollout_end: self.rollout_end,
             datagram_count: self.world.datagrams_sent(),
         }
     }
@@ -326,6 +339,8 @@ impl<'s> Runner<'s> {
             findings.extend(is_unreachable.then_some("burst-protection-unreachable"));
             findings.extend((counters.losses().lost_counters() > 0).then_some("table-full"));
             findings.extend((counters.bucket_levels_dropped() > 0).then_some("buckets-dropped"));
+            let reduced = node.limiter.rules_with_lost_allowance(now.wall);
+            findings.extend((!reduced.is_empty()).then_some("allowance-lost"));
         }
     }
 
@@ -341,7 +356,11 @@ impl<'s> Runner<'s> {
             }
         }
         let Some(key) = &self.traced_key else { return };
-        for entry in self.world.take_trace().filter(|entry| entry.contains(key)) {
+        for entry in self
+            .world
+            .take_trace()
+            .filter(|entry| entry.contains(key) || entry.contains("] fault "))
+        {
             let lines = entry.lines().enumerate();
             let lines = lines.filter(|(at, line)| *at == 0 || line.contains(key));
             println!(
@@ -458,6 +477,12 @@ impl<'s> Runner<'s> {
     fn deploy_new_limit(&mut self) {
         let now = self.world.now();
         self.world.config.rules = build_rules(self.scenario, self.scenario.limit_change.0);
+        self.world.limit_checker.limit_during_change = Some(
+            self.scenario.rules[0]
+                .limit
+                .size
+                .max(self.scenario.limit_change.0.size),
+        );
         self.change_interval.get_or_insert(now..now).end = now;
     }
 
@@ -515,7 +540,9 @@ impl<'s> Runner<'s> {
                     self.record_findings();
                     self.world.inject(&Fault::Leave { node });
                 }
-                RolloutStep::Start(node) if world.nodes.get(node).is_none_or(|node| !node.is_alive) => {
+                RolloutStep::Start(node)
+                    if world.nodes.get(node).is_none_or(|node| !node.is_alive) && world.may_start_node() =>
+                {
                     let is_new = node == world.nodes.len();
                     if self.has_new_limit {
                         self.deploy_new_limit();
@@ -534,6 +561,7 @@ impl<'s> Runner<'s> {
                         && world.replication(node).is_caught_up() =>
                 {
                     self.serving_nodes.push(node);
+                    self.rollout_end = now;
                 }
                 _ => return self.schedule(now + 20 * MS, Step::AdvanceRollout),
             }
@@ -572,7 +600,7 @@ impl<'s> Runner<'s> {
             });
         let request = Request {
             charges: charges.collect(),
-            wait: Duration::ZERO,
+            wait: self.scenario.allowance_wait(),
             stays: Duration::MAX,
         };
         let exchange = UpstreamExchange {

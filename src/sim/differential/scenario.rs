@@ -139,6 +139,7 @@ pub(super) struct Arrival {
 #[derive(Clone, Debug)]
 pub(super) struct Scenario {
     pub(super) seed: u64,
+    pub(super) mode: SyncMode,
     pub(super) situation: Situation,
     pub(super) situation_interval: Range<Duration>,
     /// The initial number of nodes. [`Situation::Scaling`] changes it to `final_node_count`.
@@ -216,6 +217,7 @@ impl Scenario {
         let rules = random_client_rules(rng, situation);
         Self {
             seed,
+            mode: SyncMode::Gossip,
             situation,
             situation_interval: from..from + lasts * MS,
             initial_node_count: nodes,
@@ -245,6 +247,14 @@ impl Scenario {
             1
         };
         rounds * (TICK + self.round_trip)
+    }
+
+    /// Returns the default of `bounded.wait`.
+    pub(super) fn allowance_wait(&self) -> Duration {
+        match self.mode {
+            SyncMode::Bounded => 20 * MS + 4 * self.round_trip,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Returns the model of rule `index` for `client`.

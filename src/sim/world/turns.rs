@@ -53,6 +53,8 @@ impl World {
         let replication = &mut self.nodes[node].replication;
         let has_backlog = !cpu.unread_datagrams.is_empty();
         replication.handle_turn(!has_backlog || skips_socket, now);
+        self.poll_escrow(node);
+        let replication = &mut self.nodes[node].replication;
         if std::mem::take(&mut cpu.is_woken) {
             replication.handle_local_change(now);
         }

@@ -51,6 +51,8 @@ pub enum Problem {
     MemberMissing { missing: u64, members: u64 },
     /// These bounded rules deny all requests, because no reachable node has an allowance for the current window.
     NoAllowance { rules: String },
+    /// These bounded rules have denied clients below their limit, because part of the allowance is lost or unreachable.
+    AllowanceLost { rules: String },
     /// An operator has given up the guarantee of the current windows of these rules.
     GuaranteeSuspended { rules: String },
     /// The audit found that a rule exceeded its limit in the last completed window.
@@ -253,6 +255,12 @@ impl Problem {
                 "no-allowance",
                 "bounded mode denies all requests under {rules}, because no reachable node has an allowance for the current window",
                 "`weir roster` shows the cause; to give up the guarantee and serve clients, run `weir mode gossip --now`, or set `when_without_share: gossip` on a rule with its own `mode`",
+            ),
+            Self::AllowanceLost { rules } => finding!(
+                Now,
+                "allowance-lost",
+                "bounded mode denies clients below their limit under {rules}, because part of the current window's allowance is unavailable, as after a crash, in a partition or while nodes have different limits",
+                "check `weir roster` and wait for the next window; to give up the guarantee and serve clients, run `weir mode gossip --now`",
             ),
             Self::GuaranteeSuspended { rules } => finding!(
                 Note,

@@ -101,3 +101,23 @@ async fn transferred_allowance_is_neither_an_outage_nor_usage() {
     assert_gets_rest_of_limit(&cluster, "light").await;
     assert_gets_rest_of_limit(&cluster, "heavy").await;
 }
+
+#[tokio::test]
+async fn allowance_that_a_crash_has_lost_is_reported_after_the_node_is_back() {
+    let mut cluster = start("bounded", 1).await;
+    cluster.add_node().await_ready().await;
+    cluster.await_formed().await;
+    // The second node's request moves half of the allowance there.
+    assert_eq!(send(&cluster, "honest", 2).await, 2);
+    cluster.await_hits_replicated("honest").await;
+    cluster.nodes[1].kill();
+    cluster.nodes[1].start();
+    cluster.nodes[1].await_ready().await;
+    cluster.await_formed().await;
+
+    assert!(send(&cluster, "honest", 10).await < LIMIT);
+    await_finding(&cluster, "allowance-lost", true).await;
+    weir(&cluster, &["mode", "gossip", "--now"]).await;
+    await_finding(&cluster, "allowance-lost", false).await;
+    assert_gets_rest_of_limit(&cluster, "honest").await;
+}

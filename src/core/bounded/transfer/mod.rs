@@ -8,9 +8,11 @@
 //! sending it.
 //!
 //! In reading order: `holdings` (the tokens held without transfers), `row_transfers` (the state of one row), `requester`
-//! (requests tokens), `donor` and `account` (grant them). This file applies the results to the counter table.
+//! (requests tokens), `donor` and `account` (grant them), `denial_audit` (reports lost tokens).
+//! This file applies the results to the counter table.
 
 mod account;
+mod denial_audit;
 mod donor;
 mod holdings;
 mod requester;
@@ -18,7 +20,7 @@ mod row_transfers;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,12 +29,14 @@ use weir_rules::{RowKey, UnixMillis};
 
 use super::tokens::TokenReply;
 use crate::bounded::{ShareTable, replica_hash};
+use crate::counters::Counters;
 use crate::gossip::codec::{Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{Origin, Origins};
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
+use denial_audit::PendingDenial;
 use holdings::TokenHoldings;
 use row_transfers::RowTransfers;
 
@@ -69,6 +73,7 @@ pub(crate) struct TokenTransfers {
     retry_schedule: BTreeSet<(Duration, RowRef)>,
     /// The messages to send, by peer.
     outgoing: BTreeMap<OriginIndex, Vec<Transfer>>,
+    pending_denials: VecDeque<PendingDenial>,
     stats: TransferStats,
 }
 
@@ -82,6 +87,7 @@ impl TokenTransfers {
             rows: HashMap::new(),
             retry_schedule: BTreeSet::new(),
             outgoing: BTreeMap::new(),
+            pending_denials: VecDeque::new(),
             stats: TransferStats::default(),
         }
     }
@@ -145,10 +151,11 @@ impl TokenTransfers {
     }
 
     /// Removes the transfer state of a deleted row.
-    pub(crate) fn drop_row(&mut self, row: RowRef) {
+    pub(crate) fn drop_row(&mut self, counters: &Counters, row: RowRef) {
         let Some(transfers) = self.rows.remove(&row) else {
             return;
         };
+        counters.allowance_shortfalls().remove_row(row);
         self.stats.exhausted -= u64::from(transfers.is_exhausted());
         if let Some(at) = transfers.retry_at() {
             self.retry_schedule.remove(&(at, row));
@@ -341,13 +348,16 @@ impl TokenTransfers {
             return context.counters.store_peers(row, sum);
         };
         let given = transfers.total_granted();
+        let shortfalls = context.counters.allowance_shortfalls();
         if transfers.is_exhausted() && !context.counters.is_suspended(&view.key) {
             let gone = limit.saturating_sub(view.allowance.max(view.own));
             let shown = sum.saturating_sub(given).max(gone);
+            shortfalls.set_admitted_hits(row, transfers.admitted_hits(view.own, sum));
             context.counters.replace_peers(row, shown);
         } else {
             // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
             context.counters.replace_peers_less(row, sum, given);
+            shortfalls.remove_row(row);
         }
     }
 
@@ -369,6 +379,14 @@ impl TokenTransfers {
 
     /// Clears the exhausted state of `row` after any replica gained tokens, so that tokens are requested again.
     fn clear_exhausted(&mut self, context: KnownState<'_>, row: RowRef) {
+        if let Some(transfers) = self.rows.get_mut(&row) {
+            transfers.restart_exhaustion_delay();
+        }
+        self.expire_exhaustion(context, row);
+    }
+
+    /// Lets the next demand for `row` query the peers again.
+    fn expire_exhaustion(&mut self, context: KnownState<'_>, row: RowRef) {
         if self.rows.get_mut(&row).is_some_and(RowTransfers::clear_exhausted) {
             self.stats.exhausted -= 1;
             self.recompute_peer_hits(context, row);

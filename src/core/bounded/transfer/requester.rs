@@ -21,11 +21,9 @@ const OWN_SHARE_WAIT: Duration = Duration::from_millis(10);
 /// The time for which a denied request counts as demand for tokens, whether it waits or its client retries.
 const DEMAND_TTL: Duration = Duration::from_millis(100);
 
-/// How long all peers must be out of tokens before a request that costs several hits is denied. The value covers a few local
-/// round trips.
+/// How long all peers must be out of tokens before a request is denied. The value covers a few local round trips.
 ///
-/// The delay is needed because no peer reports tokens that are in transit between two peers. A request that costs one hit is
-/// denied without this delay, because a single token in transit is soon spent by its recipient.
+/// The delay is needed because no peer reports tokens that are in transit between two peers.
 const EXHAUSTION_CONFIRM_DELAY: Duration = Duration::from_millis(5);
 
 /// The most rows that are retried in one call, so that frames from peers are not delayed.
@@ -99,7 +97,7 @@ impl TokenTransfers {
                 return;
             };
             self.schedule_retry(row, None);
-            self.clear_exhausted(context, row);
+            self.expire_exhaustion(context, row);
             self.request_tokens(context, row, RequestReason::TokenShortfall, now);
         }
     }
@@ -174,7 +172,8 @@ impl TokenTransfers {
                     RequestReason::Prefetch => TokenExchange::<u64>::low_water(batch),
                     RequestReason::TokenShortfall => 0,
                 },
-                batch_size: batch,
+                // A batch for each round trip would be too slow for a burst.
+                batch_size: batch.max(context.counters.waiting().demand(row, left).uncovered_hits),
             };
             self.send_requests(context, row, &view, &demand, now);
         }
@@ -250,7 +249,6 @@ impl TokenTransfers {
         let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.id_hash()));
         let settle_time = EXHAUSTION_CONFIRM_DELAY.max(context.counters.round_trip());
         if let Some(settled_at) = transfers.exhaustion_confirmed_at(are_empty, now.monotonic, settle_time)
-            && need > 1
             && may_request
             && !transfers.is_exhausted()
             && settled_at > now.monotonic
@@ -263,6 +261,7 @@ impl TokenTransfers {
         }
         if are_empty && transfers.mark_exhausted() {
             self.stats.exhausted += 1;
+            self.schedule_denial_audit(row, need, now);
             self.recompute_peer_hits(context, row);
         }
         self.schedule_retry(row, retry.filter(|_| may_request));

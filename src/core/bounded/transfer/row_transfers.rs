@@ -198,6 +198,11 @@ impl RowTransfers {
         own.chain(reported).fold(0, u64::saturating_add)
     }
 
+    /// Returns the hits that the cluster is known to have admitted. The counts `own` and `peers` include grants.
+    pub(super) fn admitted_hits(&self, own: u64, peers: u64) -> u64 {
+        own.saturating_add(peers).saturating_sub(self.total_granted())
+    }
+
     /// Records that a request of `hits` was denied for lack of tokens.
     pub(super) fn record_demand(&mut self, hits: u64, until: Duration) {
         self.max_denied_cost = self.max_denied_cost.max(hits);
@@ -216,9 +221,13 @@ impl RowTransfers {
         self.peers_empty_since.map(|since| since + settle_time)
     }
 
-    /// Clears the exhausted state after a replica gained tokens. Returns whether it was set.
-    pub(super) fn clear_exhausted(&mut self) -> bool {
+    /// Restarts the confirmation that all peers are out of tokens, after a replica gained some.
+    pub(super) fn restart_exhaustion_delay(&mut self) {
         self.peers_empty_since = None;
+    }
+
+    /// Clears the exhausted state. Returns whether it was set.
+    pub(super) fn clear_exhausted(&mut self) -> bool {
         std::mem::take(&mut self.is_exhausted)
     }
 

@@ -127,6 +127,12 @@ impl Limiter {
         {
             return false;
         }
+        if entry.schedule.policy_at(row.window.start).mode == SyncMode::Bounded
+            && let Some(row) = self.counters.find(&row)
+            && let Some(admitted) = self.counters.allowance_shortfalls().admitted_hits(row)
+        {
+            return admitted + u64::from(charge.hits.get()) > state.limit;
+        }
         // A fault can withhold leases and holds, but adds no hits.
         let admitted = if entry.has_refunds || now.since(state.window.start) < DELAYED_REQUESTS_TIME {
             0

@@ -12,6 +12,7 @@ use crate::decide::headers::HeaderNames;
 use crate::decide::rules::active::Rules;
 use crate::decide::rules::amendment::{Amendment, RuleInputs};
 use crate::decide::rules::compiled::RuleTable;
+use crate::decide::rules::window::CompiledWindow;
 
 impl Limiter {
     /// Returns the active rules, by index.
@@ -97,14 +98,25 @@ impl Limiter {
     #[doc(hidden)]
     #[must_use]
     pub fn suspended_rules(&self, now: UnixMillis) -> Vec<String> {
+        self.rules_with_window(|entry| entry.is_suspended_at(now))
+    }
+
+    /// Returns the names of the bounded rules that have recently denied a client below its limit, in a current window.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rules_with_lost_allowance(&self, now: UnixMillis) -> Vec<String> {
+        let shortfalls = self.counters.allowance_shortfalls();
+        self.rules_with_window(|entry| !entry.is_suspended_at(now) && shortfalls.is_reported(entry.id, now))
+    }
+
+    fn rules_with_window(&self, is_selected: impl Fn(&CompiledWindow) -> bool) -> Vec<String> {
         let table = self.table.load();
-        let suspended = table.rules.iter().filter(|(index, _)| {
-            table
-                .windows(*index)
-                .iter()
-                .any(|entry| entry.is_suspended_at(now))
-        });
-        suspended.map(|(_, rule)| rule.name.clone()).collect()
+        table
+            .rules
+            .iter()
+            .filter(|(index, _)| table.windows(*index).iter().any(&is_selected))
+            .map(|(_, rule)| rule.name.clone())
+            .collect()
     }
 
     /// Returns the rule name and period of each current window that needs tokens, but of which this replica has neither its own

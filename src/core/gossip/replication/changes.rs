@@ -215,7 +215,7 @@ impl Replication {
     }
 
     fn record_row_removal(&mut self, row: RowRef, old: &RowReplicationState) {
-        self.transfers.drop_row(row);
+        self.transfers.drop_row(&self.counters, row);
         self.unlogged_peer_counts.drop_row(row);
         self.origins.record_row_removal(old);
     }

@@ -45,6 +45,8 @@ impl Replication {
         losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored_count());
         losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped_count());
         self.transfers.prune_inherited_replicas(&self.origins);
+        let (transfers, known) = self.borrow_transfers();
+        transfers.audit_denials(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_tick(known, now);
         if self.is_caught_up() {
