@@ -458,6 +458,25 @@ fn a_flood_of_new_clients_shares_datagrams() {
 }
 
 #[test]
+fn three_nodes_batch_their_counts_only_while_they_are_busy_and_keep_the_limit() {
+    let mut cluster = Cluster::new(3, 20, MS / 2);
+    let mut client = 0;
+    for (interval, is_batched) in [(MS, false), (MS / 4, true), (MS, false)] {
+        let before = cluster.world.datagrams_sent();
+        for node in (0..3).cycle().take(1_200) {
+            client += 1;
+            cluster.send_request(node, &[build_charge(0, client, 1)]);
+            cluster.run_for(interval);
+        }
+        let sent = cluster.world.datagrams_sent() - before;
+        assert_eq!(sent < 1_200, is_batched, "{sent} datagrams");
+        let charge = build_charge(0, client, 1);
+        assert_eq!(cluster.send_burst(&[0, 1, 2], charge, 60, Duration::ZERO), 19);
+        cluster.run_for(1_200 * MS);
+    }
+}
+
+#[test]
 fn a_flood_of_denied_requests_asks_no_arbiter() {
     let mut cluster = Cluster::new(10, 5, 2 * MS);
     cluster.send_burst(&cluster.all_nodes(), build_charge(0, 1, 1), 20, MS);

@@ -3,7 +3,6 @@
 use weir_rules::{CompanionKind, Now, SyncMode, UnixMillis};
 
 use super::Replication;
-use crate::gossip::push::load::UNBATCHED_CLUSTER_SIZE_MAX;
 use crate::gossip::push::unsent::{LONG_WINDOW_THRESHOLD, PushUrgencyInputs};
 use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::gossip::rows::row::RowReplicationState;
@@ -140,10 +139,12 @@ impl Replication {
 
     /// Counts an urgent row toward the load, and returns whether pushes are batched.
     fn record_push_load(&mut self, view: &RowView, now: Now) -> bool {
-        if view.limit.is_none() || self.counters.lead().node_count() <= UNBATCHED_CLUSTER_SIZE_MAX {
+        let scope = self.counters.lead();
+        if view.limit.is_none() || scope.is_free() {
             return false;
         }
-        self.push_load.record_urgent_push(view.key.key, now.monotonic);
+        self.push_load
+            .record_urgent_push(view.key.key, scope.node_count(), now.monotonic);
         self.publish_push_batching_flag(now);
         self.counters.is_batching_leased_hits()
     }
