@@ -98,6 +98,11 @@ impl Counters {
         self.lease_params.last_node_fault_at.store(now.0, Relaxed);
     }
 
+    /// Moves the time of the last fault along with the clock, which was set back by `step`.
+    pub(crate) fn set_last_fault_back(&self, step: Duration) {
+        self.record_node_fault(UnixMillis(self.lease_params.last_node_fault_at.load(Relaxed)).minus(step));
+    }
+
     /// Returns whether a node has just fallen silent or resumed. Its leases may then be unavailable, and the requests that it
     /// delayed arrive at once, so a denial does not show that the client exceeded its limit.
     pub(crate) fn is_recovering_from_fault(&self, now: UnixMillis) -> bool {

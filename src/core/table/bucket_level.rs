@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use weir_rules::{CompanionKind, KeyHash, UnixMillis, Window};
+use weir_rules::{CompanionKind, KeyHash, SyncMode, UnixMillis, Window};
 
 use super::register::Registers;
 use super::storage::register_format::{
@@ -238,8 +238,17 @@ impl Registers<'_> {
     }
 
     fn rate_label(self, window: Window, version: u64) -> Option<Label> {
-        let registers = if version == 0 { self.shared() } else { self };
-        registers.label(CompanionKind::BucketRate, window, version)
+        if version > 0 {
+            return self.label(CompanionKind::BucketRate, window, version);
+        }
+        // After a switch to local mode, the label can be a peer's. Without it, this node would begin an epoch.
+        [self.mode, SyncMode::Gossip].into_iter().find_map(|mode| {
+            Self {
+                mode,
+                ..self.shared()
+            }
+            .label(CompanionKind::BucketRate, window, 0)
+        })
     }
 
     fn label(self, kind: CompanionKind, window: Window, version: u64) -> Option<Label> {

@@ -57,6 +57,7 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     712_076, // a new rate and a new arbiter in local mode
     712_323, // a reply for the rate before a change
     720_246, // an arbiter stalls between a grant to itself and its counts
+    720_334, // a reload on a node that has not found its peers yet
     720_987, // all clocks step back while the arbiter is stalled
     722_156, // a partition between two rates heals
     723_526, // a slow node reports its costs to three arbiters
@@ -68,7 +69,14 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     740_207, // a larger burst adds an implicit lease
     740_237, // the idle leases of both sides of a partition
     740_387, // a takeover soon after a new rate
+    740_654, // a reload in local mode, after a partition
+    741_020, // a slow arbiter spends its spare hits at once
     750_013, // the echoes of a resumed node inflate its round trip
+    752_149, // reports reach a successor before it knows of the takeover
+    760_458, // a node in local mode lacks the rate label
+    760_642, // a node leaves after it has answered a poll in local mode
+    762_163, // two replies to one report are reordered
+    762_605, // the clocks step back soon after a stall
 ];
 
 fn seeds() -> Range<u64> {

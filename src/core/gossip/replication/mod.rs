@@ -228,6 +228,9 @@ impl Replication {
             is_caught_up: self.catch_up.is_done(),
         };
         let (leases, known) = self.borrow_leases();
+        if !turn.backward_step.is_zero() {
+            known.counters.set_last_fault_back(turn.backward_step);
+        }
         let reaction = leases.handle_gossip_iteration(known, status, now);
         leases.follow_clock(known.counters, turn.backward_step, now);
         if reaction.must_catch_up {

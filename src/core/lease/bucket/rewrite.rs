@@ -16,7 +16,7 @@ use crate::table::register::Registers;
 /// The time in which the last levels of a previous arbiter arrive. An epoch that began earlier would discard them.
 const SWEEP_DELAY: Duration = Duration::from_millis(250);
 /// The time in which a starting node finds its peers, whose levels are newer than its snapshot.
-const DISCOVERY_TIME: Duration = Duration::from_secs(5);
+pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 /// Bounds the work of one tick. At the default tick, a million rows take 100 s.
 const SLOTS_PER_TICK: u32 = 1 << 10;
 
@@ -128,7 +128,7 @@ impl Leases {
         let sweep = &mut self.level_rewrites.sweep;
         let shapes = &self.pools.bucket_shapes;
         let has_current_levels = now.monotonic >= sweep.starts_at
-            && (self.peers.node_count() > 1 || now.monotonic >= DISCOVERY_TIME)
+            && !counters.pools().is_discovering_peers()
             && self.stall_detector.is_running();
         if sweep.is_done || shapes.is_empty() || !has_current_levels {
             return;

@@ -185,11 +185,15 @@ impl Bucket {
     }
 
     /// Takes over the levels of `previous`, which is this bucket before its rule changed. If the bucket ID changed, every node
-    /// copies the levels. If the ID is the same and the bucket is shared, the conversion is left to the arbiters.
+    /// copies the levels. If the ID is the same and the bucket is shared, the conversion is left to the arbiters. A node that
+    /// may yet find peers leaves it to its first sweep.
     pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
         if previous.id != self.id {
             counters.pools().save_bucket_levels(previous, counters, now);
-        } else if previous.shape == self.shape || self.is_shared_with_peers(counters) {
+        } else if previous.shape == self.shape
+            || self.is_shared_with_peers(counters)
+            || self.mode == SyncMode::Gossip && counters.pools().is_discovering_peers()
+        {
             return;
         }
         // Levels left from an earlier use of this ID are obsolete, because they are stored as refill times at an old rate.
@@ -200,10 +204,18 @@ impl Bucket {
             keys.extend(self.saved_keys(counters));
         }
         for key in keys {
-            let [from, to] = [previous, self].map(|bucket| {
+            let [mut from, to] = [previous, self].map(|bucket| {
                 let registers = Registers::for_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
                 (registers, bucket.shape_of(counters, key, now))
             });
+            if previous.id == self.id
+                && !counters.audits_local_mode()
+                && from.0.bucket_level(from.1.level_scale(), now).full_at > now
+            {
+                // After a switch back from local mode, the new epoch also replaces the levels of peers. With an audit, those are
+                // the levels of separate buckets.
+                from.0.mode = SyncMode::Gossip;
+            }
             convert_level(from, to, is_obsolete, now);
             let pool = PoolKey { rule: self.id, key };
             if previous.id != self.id && self.is_shared_with_peers(counters) {

@@ -16,7 +16,7 @@ use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::bucket::balance::REPLICATED_REFILL_TIME_MIN;
-use crate::lease::bucket::rewrite::LevelRewrites;
+use crate::lease::bucket::rewrite::{DISCOVERY_TIME, LevelRewrites};
 use crate::lease::bucket::shape::BucketShapes;
 use crate::lease::peers::LeaseContext;
 use crate::lease::peers::arbiters::Arbiters;
@@ -170,6 +170,10 @@ impl PoolLeases {
         if cx.counters.pools().has_changed_limits.swap(false, Relaxed) {
             self.pause_implicit_leases(cx.counters, cx.now);
         }
+        cx.counters
+            .pools()
+            .is_discovering_peers
+            .store(now < DISCOVERY_TIME && self.node_count < 2, Relaxed);
         let has_implicit_leases = now >= self.implicit_leases_resume_at;
         cx.counters
             .pools()
@@ -208,12 +212,14 @@ impl PoolLeases {
         };
         // If this node does not know the bucket yet, the lease holders have just copied its level from another bucket ID.
         let now = cx.now.monotonic;
+        let precedes_takeover = cx.peers.arbiter(key.key) != LOCAL;
         let is_successor = self.taken_over_at.is_some_and(|at| now < at + period)
-            || cx.peers.arbiter(key.key) != LOCAL
+            || precedes_takeover
             || report.shape.is_bucket() && local_shape.is_none();
         let (shape, registers) = (local_shape.unwrap_or(report.shape), registers(cx.counters, key));
         let create = || PoolLedger::new(shape, is_successor);
         let ledger = self.ledgers.touch_or_insert(key, now, create);
+        ledger.precedes_takeover = precedes_takeover;
         ledger.load(registers, cx.now.wall);
         ledger.resize(shape, registers, cx.now.wall);
         ledger.handle_report(from, report, cx.now);

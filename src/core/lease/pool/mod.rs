@@ -69,6 +69,7 @@ pub(crate) struct Pools {
     serial_counter: AtomicU64,
     node_count: AtomicU64,
     has_implicit_leases: AtomicBool,
+    is_discovering_peers: AtomicBool,
     /// Whether the size or mode of a pool has changed. Its arbiter may still assume the lease that it had before.
     has_changed_limits: AtomicBool,
     urgent_report_queue: SegQueue<PoolKey>,
@@ -106,6 +107,7 @@ impl Pools {
             serial_counter: AtomicU64::new(1),
             node_count: AtomicU64::new(0),
             has_implicit_leases: AtomicBool::new(false),
+            is_discovering_peers: AtomicBool::new(false),
             has_changed_limits: AtomicBool::new(false),
             urgent_report_queue: SegQueue::new(),
             soon_report_queue: SegQueue::new(),
@@ -265,6 +267,11 @@ impl Pools {
                 visit(*key, entry.pool.slots_used(), entry.pool.queue_len());
             }
         }
+    }
+
+    /// Returns whether this node has just started and is still alone, so that unknown peers may own its levels.
+    pub(crate) fn is_discovering_peers(&self) -> bool {
+        self.is_discovering_peers.load(Relaxed)
     }
 
     pub(crate) fn is_shared(&self, is_gossip: bool) -> bool {

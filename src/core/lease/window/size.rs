@@ -62,9 +62,12 @@ pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
     grown.max(implicit_lease(room, nodes))
 }
 
-/// Returns the hits to lease in advance to a node that accounts for `count` of `total` hits.
+/// Returns the hits to lease in advance to a node that accounts for `count` of `total` hits. They are at most a quarter of
+/// `room`, because the node can spend them at once and stall before it sends its count.
 pub(crate) fn hits_to_lease_ahead(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
-    (upper_bound(count, room, nodes) - count).min(expected_remaining_hits(count, total, room, nodes) / 2)
+    (upper_bound(count, room, nodes) - count)
+        .min(expected_remaining_hits(count, total, room, nodes) / 2)
+        .min(room.div_ceil(4))
 }
 
 /// Returns whether a node should renew its lease in the background, so that no request has to wait for it.

@@ -51,6 +51,8 @@ pub(crate) struct PoolLedger {
     pub(crate) queued_cost: u64,
     /// Whether another arbiter may have served this key recently.
     had_other_arbiter: bool,
+    /// Whether holders have chosen this node as the arbiter before the node itself has.
+    pub(crate) precedes_takeover: bool,
     recall_round: Option<RecallRound>,
     next_recall_round_at: Duration,
     contended_until: Duration,
@@ -82,6 +84,7 @@ impl PoolLedger {
     /// Marks all reports as stale, because another arbiter may have served this key since.
     pub(crate) fn mark_reports_stale(&mut self) {
         self.had_other_arbiter = true;
+        self.precedes_takeover = false;
         self.entries
             .iter_mut()
             .for_each(|entry| entry.is_report_stale = true);
@@ -264,7 +267,11 @@ impl PoolLedger {
         let lease = |&node: &OriginIndex| {
             let is_leaving = view.leaving_nodes.contains(&node);
             if is_leaving && !self.shape.is_bucket() {
-                return self.entry(node).map_or(0, |entry| entry.slots(self.shape));
+                // A node without a term does not report the end of its requests.
+                return self
+                    .entry(node)
+                    .filter(|entry| entry.report.term > 0)
+                    .map_or(0, |entry| entry.slots(self.shape));
             }
             let has_no_report =
                 self.has_unknown_usage(node) || self.shape.is_bucket() && view.suspects.contains(&node);
@@ -279,10 +286,11 @@ impl PoolLedger {
     }
 
     /// Returns whether `node` may have usage from a previous arbiter that it has not reported yet. That usage is either
-    /// concurrency slots, or a lower bucket level. The level matters only while requests are waiting.
+    /// concurrency slots, or a lower bucket level. After the pause of a takeover, in which levels arrive, the level matters only
+    /// while requests are waiting.
     fn has_unknown_usage(&self, node: OriginIndex) -> bool {
         self.had_other_arbiter
-            && !(self.shape.is_bucket() && self.waiting_nodes.is_empty())
+            && !(self.shape.is_bucket() && self.waiting_nodes.is_empty() && !self.precedes_takeover)
             && self.entry(node).is_none_or(|entry| entry.is_report_stale)
     }
 

@@ -226,11 +226,15 @@ impl Pool {
     pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: PoolSharing, now: UnixMillis) -> bool {
         let is_bucket = self.shape.is_bucket();
         let implicit = size::implicit_lease(self.shape.capacity, sharing.node_count);
+        let uncharged = |charged| self.spent().wrapping_sub(charged).unsigned_abs();
+        let charges_less = uncharged(grant.charged_tokens) > uncharged(self.charged_tokens);
         let account = self.held_lease.as_mut();
         let Some(account) = account.filter(|account| account.term == grant.term && grant.term > 0) else {
             return false;
         };
-        let is_newest = grant.acknowledged_serial >= account.acknowledged_serial
+        // A new arbiter answers a report again once it has charged its costs, and the two replies can be reordered.
+        let is_newest = grant.acknowledged_serial
+            >= account.acknowledged_serial.saturating_add(charges_less.into())
             && grant.acknowledged_serial > account.former_shape_serial
             && grant.granted_total >= account.granted_total;
         let is_latest = grant.acknowledged_serial == account.last_report_serial;
