@@ -11,6 +11,10 @@ permissions:
 
 jobs:
   run:
+    strategy:
+      fail-fast: false
+      matrix:
+        group: [foreground, background]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests need root on Debian, network namespaces and Podman.
@@ -22,4 +26,9 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: ./.ci/run
+      # Pull requests reuse the dependencies that main has compiled.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.group }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      - run: ./.ci/run ${{ matrix.group }}
