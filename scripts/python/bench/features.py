@@ -6,7 +6,7 @@ import base64
 import hashlib
 import json
 import subprocess
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +56,9 @@ CLUSTER = Features(
     nginx=None,
     nodes=3,
 )
+# HAProxy has no token bucket, so it keeps its sliding window.
+BUCKET_RULE = {"name": "per-client", "by": "header:x-client", "rate": f"{CLUSTER_LIMIT}/minute", "burst": CLUSTER_LIMIT}
+BUCKET_CLUSTER = replace(CLUSTER, weir={"rules": [BUCKET_RULE]})
 
 
 def access_log(directory: Path) -> Features:

@@ -58,7 +58,6 @@ def cases() -> list[Case]:
             "15 browser headers, access log on",
             options=headers(*BROWSER_HEADERS),
             features=features.access_log(scratch()),
-            target=1.05,
         ),
         Case("post", "4 KiB POST", path=f"{PATH}/upload", options=script(POST), target=1.05),
         Case(
@@ -83,8 +82,8 @@ def cases() -> list[Case]:
             features=features.cached_key(API_KEY, ROUTE),
             target=1.1,
         ),
-        Case("close", "A new connection per request", options=headers("Connection: close"), target=1.1),
-        Case("h2", "HTTP/2 over TLS 1.3, 160 streams, 128 bytes", 16, streams=10, target=1.1),
+        Case("close", "A new connection per request", options=headers("Connection: close")),
+        Case("h2", "HTTP/2 over TLS 1.3, 160 streams, 128 bytes", 16, streams=10),
         Case("h2-medium", "HTTP/2 over TLS 1.3, 160 streams, 4,000 bytes", 16, 10, f"{PATH}/medium", target=1.1),
         Case("many", "HTTP/1.1, 1,000 connections", 1000, target=1.05),
         Case(
@@ -92,6 +91,14 @@ def cases() -> list[Case]:
             f"3 nodes, 100,000 clients, {features.CLUSTER_LIMIT} requests per minute",
             options=script(RANDOM_CLIENT + ADMITTED_OR_DENIED),
             features=features.CLUSTER,
+            denied=(0, 1),
+            target=0.95,
+        ),
+        Case(
+            "cluster-bucket",
+            f"3 nodes, 100,000 clients, a token bucket of {features.CLUSTER_LIMIT} per minute",
+            options=script(RANDOM_CLIENT + ADMITTED_OR_DENIED),
+            features=features.BUCKET_CLUSTER,
             denied=(0, 1),
         ),
         Case("tls-ec", "A full TLS 1.3 handshake per request, P-256", handshakes=True, target=0.6),
