@@ -252,6 +252,10 @@ fn unknown_key_error(text: &str) -> RuleError {
     let candidates = forms.iter();
     let nearest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     let nearest = nearest.filter(|name| similarity(name) > 0.7);
+    let nearest = text
+        .eq_ignore_ascii_case("host")
+        .then_some(&"header:host")
+        .or(nearest);
     let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
     let forms = forms.join("`, `");
     RuleError(format!(
@@ -371,6 +375,7 @@ mod tests {
             ("ip+all", "`all` cannot be combined"),
             ("ip+", "cannot count by ``"),
             ("ip+pth", "did you mean `path`?"),
+            ("host", "did you mean `header:host`?"),
             ("ip+path+method+route+upstream", "the maximum is 4"),
         ] {
             let error = read(text).unwrap_err();
