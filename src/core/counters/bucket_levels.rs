@@ -136,28 +136,55 @@ mod tests {
         vec(prop_oneof![0..40_i64, 0..2_000_i64, Just(-100_000)], 0..10)
     }
 
+    /// Spends tokens under the first of the `shapes` (burst and hourly rate), and reads the level with each later one.
+    fn assert_level_survives(shapes: &[(u64, u64)], spent: u64) {
+        let replica = Replica::with_charges(&[]);
+        let mut missing = 0;
+        let mut debt = 0;
+        for &(capacity, tokens_per_period) in shapes {
+            let shape = PoolShape {
+                capacity,
+                tokens_per_period,
+                period_millis: 3_600_000,
+            };
+            let mut balance = replica.registers().load_balance(shape, END);
+            missing = (capacity + debt).min(missing);
+            let read = balance
+                .full_at(shape)
+                .since(END)
+                .div_duration_f64(shape.refill_time(1_000))
+                * 1_000.0;
+            // A long window stores times in steps of up to half a second, and each write rounds in the client's favor.
+            assert!(
+                (-1.0..0.01).contains(&(read - missing as f64)),
+                "{read}, not {missing}"
+            );
+            // A level that needs no conversion keeps the debt that it was written with.
+            let is_written = missing == 0 || balance.needs_new_epoch;
+            if missing == 0 {
+                balance.charge(shape, spent.cast_signed());
+                missing = spent;
+            }
+            if is_written {
+                debt = missing.saturating_sub(capacity);
+            }
+            replica
+                .registers()
+                .save_balance(&mut balance, shape, Duration::ZERO, END);
+        }
+    }
+
+    #[test]
+    fn a_level_that_converts_to_just_beyond_the_burst_is_no_debt() {
+        assert_level_survives(&[(1, 57), (39, 176), (6, 48)], 7);
+    }
+
     proptest! {
         #[test]
         fn another_shape_reads_the_same_missing_tokens_and_debt(
             shapes in vec((1..100_u64, 1..2_000_u64), 2..6), spent in 1..200_u64,
         ) {
-            let replica = Replica::with_charges(&[]);
-            let mut missing = 0;
-            let mut debt = 0;
-            for (capacity, tokens_per_period) in shapes {
-                let shape = PoolShape { capacity, tokens_per_period, period_millis: 3_600_000 };
-                let mut balance = replica.registers().load_balance(shape, END);
-                missing = (capacity + debt).min(missing);
-                let read = balance.full_at(shape).since(END).div_duration_f64(shape.refill_time(1_000)) * 1_000.0;
-                // A long window stores times in steps of up to half a second, and each write rounds in the client's favor.
-                prop_assert!((-1.0..0.01).contains(&(read - missing as f64)), "{read}, not {missing}");
-                if missing == 0 {
-                    balance.charge(shape, spent.cast_signed());
-                    missing = spent;
-                }
-                debt = missing.saturating_sub(capacity);
-                replica.registers().save_balance(&mut balance, shape, Duration::ZERO, END);
-            }
+            assert_level_survives(&shapes, spent);
         }
 
         #[test]

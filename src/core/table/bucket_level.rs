@@ -117,7 +117,8 @@ impl Registers<'_> {
         let rate = self.rate_label(window, version);
         let time = rate.map_or(stored, |rate| rate.scale(stored, scale.rate));
         let empty = scale.fill_time;
-        if time <= empty + CLOCK_JITTER {
+        // Debts within the jitter have no label. After a change of the rate, such an excess is no evidence of one.
+        if time <= empty || time == stored && time <= empty + CLOCK_JITTER {
             return time;
         }
         match self.label(CompanionKind::BucketDebt, window, version) {
