@@ -245,7 +245,7 @@ MUTATIONS = [
     ),
     skip("leases-survive-stalls", "lease/handover.rs", "drop_leases", "", FAULTY_NODE),
     skip("no-lag", "lease/peers/stall.rs", "mark_lagging", "", FAULTY_NODE),
-    Mutation("leaving-is-silent", "lease/handover.rs", "if self.pools.is_leaving", "$ && !ON", NO_FAULT),
+    Mutation("leaving-is-silent", "lease/handover.rs", "if self.peers.is_leaving", "$ && !ON", NO_FAULT),
     skip("takeovers-unreported", "lease/health.rs", "record_arbiter_takeover", "", PARTITION),
     skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),
     skip("starvation-blames-network", "lease/peers/link.rs", "record_frame_while_unhealthy", "", STARVED),
