@@ -5,7 +5,7 @@
 name: weir
 
 x-weir: &weir
-  image: weir:0.5.0
+  image: weir:0.6.0
   read_only: true
   cap_drop: [ALL]
   # Covers the drain delay (5 s), the drain timeout (10 s) and the counter handoff (9 s).
@@ -35,7 +35,7 @@ services:
     <<: *weir
     ports: ["127.0.0.1:8020:8000"]
   echo:
-    image: weir:0.5.0
+    image: weir:0.6.0
     read_only: true
     cap_drop: [ALL]
     command: [echo, --listen, "0.0.0.0:9000"]
