@@ -7,7 +7,7 @@ use weir_rules::{RuleId, UnixMillis};
 
 use crate::table::RowRef;
 
-/// Written by the gossip thread, and read for bans and findings.
+/// Shared by the gossip thread, bans and findings.
 #[derive(Default)]
 pub(crate) struct AllowanceShortfalls(Mutex<State>);
 
@@ -15,21 +15,38 @@ pub(crate) struct AllowanceShortfalls(Mutex<State>);
 struct State {
     /// The admitted hits of the exhausted rows, which count missing tokens as spent.
     admitted_hits: HashMap<RowRef, u64>,
+    /// The hits that this node has denied below the limit.
+    early_denied_hits: HashMap<RowRef, u64>,
     reported_until: BTreeMap<RuleId, UnixMillis>,
 }
 
 impl AllowanceShortfalls {
-    /// Returns the hits that `row` has admitted, if it is exhausted. Its count in the table can be higher.
-    pub(crate) fn admitted_hits(&self, row: RowRef) -> Option<u64> {
-        self.lock().admitted_hits.get(&row).copied()
+    /// Records a denial of `hits`, and returns whether it is the client's own excess; `None` unless `row` is exhausted.
+    ///
+    /// After a loss, no client can reach its limit. Early denials therefore become an excess once they alone exceed the limit,
+    /// which leaves room for retries.
+    pub(crate) fn record_denial(&self, row: RowRef, hits: u64, limit: u64) -> Option<bool> {
+        let mut state = self.lock();
+        if state.admitted_hits.get(&row)?.saturating_add(hits) > limit {
+            return Some(true);
+        }
+        let denied = state.early_denied_hits.entry(row).or_default();
+        *denied = denied.saturating_add(hits);
+        Some(*denied > limit)
     }
 
     pub(crate) fn set_admitted_hits(&self, row: RowRef, hits: u64) {
         self.lock().admitted_hits.insert(row, hits);
     }
 
-    pub(crate) fn remove_row(&self, row: RowRef) {
+    pub(crate) fn clear_admitted_hits(&self, row: RowRef) {
         self.lock().admitted_hits.remove(&row);
+    }
+
+    pub(crate) fn remove_row(&self, row: RowRef) {
+        let mut state = self.lock();
+        state.admitted_hits.remove(&row);
+        state.early_denied_hits.remove(&row);
     }
 
     /// Reports that `rule` has denied a client below its limit.

@@ -13,7 +13,7 @@ const SITUATION_STARTS_AT: Duration = Duration::from_secs(7);
 
 impl Scenario {
     /// Returns a scenario with three nodes that are 10 ms apart. The `affected` nodes have a fault that lasts five seconds.
-    fn three_nodes(situation: Situation, affected: &[usize], kind: LimitType, size: u64) -> Self {
+    pub(super) fn three_nodes(situation: Situation, affected: &[usize], kind: LimitType, size: u64) -> Self {
         let period = 3_600 * SECOND;
         let limit = Limit { kind, size, period };
         Self {

@@ -257,11 +257,17 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns whether every live peer has replied that it has no tokens, with no gain reported since. Waiting requests can
     /// then be denied at once.
     pub fn is_exhausted(&self, live: impl IntoIterator<Item = P>) -> bool {
-        let empty = |peer: P| {
-            let mut requests = self.open_requests.iter();
-            requests.any(|(other, state)| *other == peer && state.is_peer_out_of_tokens)
-        };
-        live.into_iter().all(empty)
+        self.unanswered_requests(live.into_iter()).is_none()
+    }
+
+    /// Returns the fewest unanswered requests to any live peer that may have tokens; `None` if there is no such peer.
+    pub(super) fn unanswered_requests(&self, live: impl Iterator<Item = P>) -> Option<u8> {
+        let states = live.map(|peer| {
+            let state = self.open_requests.iter().find(|(other, _)| *other == peer);
+            state.map_or_else(RequestState::default, |(_, state)| *state)
+        });
+        let pending = states.filter(|state| !state.is_peer_out_of_tokens);
+        pending.map(|state| state.attempts).min()
     }
 
     fn may_request(&self, peer: P, now: Duration) -> bool {

@@ -1,4 +1,4 @@
-//! Finds the denials that a lost allowance has caused: no peer has tokens, although the client has not used its limit.
+//! Finds the denials that a lost allowance has caused: no peer grants tokens, although the client has not used its limit.
 
 use std::time::Duration;
 
@@ -13,31 +13,50 @@ use crate::table::tokens::TokenShortfall;
 const AUDIT_DELAY: Duration = Duration::from_secs(1);
 /// A lost share affects all clients, so a sample of the denials is enough.
 const PENDING_DENIALS_MAX: usize = 1 << 10;
+/// With the backoff, this many token requests outlast the default `bounded.wait`.
+pub(super) const UNANSWERED_REQUESTS_TO_AUDIT: u8 = 4;
+/// More than one denial causes, so that a short interruption is not reported.
+const UNANSWERED_REQUESTS_TO_REPORT: u8 = 8;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum DenialCause {
+    PeersEmpty,
+    /// The peers that may have tokens count as live, but do not answer.
+    PeersSilent,
+}
 
 /// A denial that waits for its audit.
 pub(super) struct PendingDenial {
     row: RowRef,
     hits: u64,
+    cause: DenialCause,
     due_at: Duration,
 }
 
 impl TokenTransfers {
-    pub(super) fn schedule_denial_audit(&mut self, row: RowRef, hits: u64, now: Now) {
-        if self.pending_denials.len() < PENDING_DENIALS_MAX {
+    pub(super) fn schedule_denial_audit(&mut self, row: RowRef, hits: u64, cause: DenialCause, now: Now) {
+        let pending = &mut self.pending_denials;
+        let is_repeated = || cause == DenialCause::PeersSilent && pending.iter().any(|it| it.row == row);
+        if pending.len() < PENDING_DENIALS_MAX && !is_repeated() {
             let due_at = now.monotonic + AUDIT_DELAY;
-            self.pending_denials
-                .push_back(PendingDenial { row, hits, due_at });
+            pending.push_back(PendingDenial {
+                row,
+                hits,
+                cause,
+                due_at,
+            });
         }
     }
 
     /// Reports the rules of the denials that were early, and would be again. Call it on each tick.
     pub(crate) fn audit_denials(&mut self, context: KnownState<'_>, now: Now) {
         while let Some(denial) = self.pending_denials.pop_front_if(|it| it.due_at <= now.monotonic) {
-            self.audit_denial(context, denial.row, denial.hits, now);
+            self.audit_denial(context, &denial, now);
         }
     }
 
-    fn audit_denial(&mut self, context: KnownState<'_>, row: RowRef, hits: u64, now: Now) {
+    fn audit_denial(&mut self, context: KnownState<'_>, denial: &PendingDenial, now: Now) {
+        let &PendingDenial { row, hits, cause, .. } = denial;
         let (Some(view), Some(state), Some(transfers)) = (
             context.counters.view(row),
             context.rows.get(row),
@@ -49,14 +68,20 @@ impl TokenTransfers {
         if view.rights() >= hits || view.limit < Some(admitted.saturating_add(hits)) {
             return;
         }
-        if transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.id_hash())) {
+        let live = context.origins.live().map(|(_, origin)| origin.id_hash());
+        let is_confirmed = match transfers.unanswered_requests(live) {
+            Some(unanswered) => unanswered >= UNANSWERED_REQUESTS_TO_REPORT,
+            // The counts of peers that have only just replied may be missing.
+            None => cause == DenialCause::PeersEmpty,
+        };
+        if is_confirmed {
             let until = now.wall.plus(INCIDENT_TTL).min(view.key.window.end);
             context
                 .counters
                 .allowance_shortfalls()
                 .report(view.key.rule, until, now.wall);
         } else {
-            // A peer has gained tokens since its reply. If it has spent them, this leads to another audit.
+            // A peer may have tokens by now. If it grants none, this leads to another audit.
             self.record_demand(TokenShortfall { row, hits }, now);
             self.request_missing_tokens(context, row, now);
         }

@@ -357,7 +357,7 @@ impl TokenTransfers {
         } else {
             // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
             context.counters.replace_peers_less(row, sum, given);
-            shortfalls.remove_row(row);
+            shortfalls.clear_admitted_hits(row);
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weir_rules::{Now, RowKey, UnixMillis};
 
+use super::denial_audit::{DenialCause, UNANSWERED_REQUESTS_TO_AUDIT};
 use super::row_transfers::{RowTransfers, TokenDemand};
 use crate::bounded::tokens::{TokenExchange, TokenReply};
 use crate::bounded::transfer::{KnownState, TokenTransfers};
@@ -246,7 +247,9 @@ impl TokenTransfers {
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
-        let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.id_hash()));
+        let live = context.origins.live().map(|(_, origin)| origin.id_hash());
+        let unanswered = transfers.unanswered_requests(live);
+        let are_empty = unanswered.is_none();
         let settle_time = EXHAUSTION_CONFIRM_DELAY.max(context.counters.round_trip());
         if let Some(settled_at) = transfers.exhaustion_confirmed_at(are_empty, now.monotonic, settle_time)
             && may_request
@@ -257,11 +260,14 @@ impl TokenTransfers {
         }
         let retry = transfers.next_request_at(now.monotonic);
         if is_pending || may_request && !are_empty {
+            if unanswered >= Some(UNANSWERED_REQUESTS_TO_AUDIT) {
+                self.schedule_denial_audit(row, need, DenialCause::PeersSilent, now);
+            }
             return self.schedule_retry(row, retry);
         }
         if are_empty && transfers.mark_exhausted() {
             self.stats.exhausted += 1;
-            self.schedule_denial_audit(row, need, now);
+            self.schedule_denial_audit(row, need, DenialCause::PeersEmpty, now);
             self.recompute_peer_hits(context, row);
         }
         self.schedule_retry(row, retry.filter(|_| may_request));

@@ -114,6 +114,11 @@ impl RowTransfers {
         self.exchange.is_exhausted(peers)
     }
 
+    /// Returns the fewest unanswered requests to any of the `peers` that may have tokens; `None` if all are empty.
+    pub(super) fn unanswered_requests(&self, peers: impl Iterator<Item = u64>) -> Option<u8> {
+        self.exchange.unanswered_requests(peers)
+    }
+
     /// Serves a token request from `account`. `waiting` is the cost of the largest local waiting request.
     pub(super) fn handle_request(
         &mut self,

@@ -184,6 +184,9 @@ impl WindowWait {
         if has_decided && resource == AwaitedResource::Lease {
             handle.announce_demand();
             state.wakes_replication = true;
+        } else if has_decided && handle.is_retrying() {
+            // Other requests have taken the tokens that arrived.
+            request_tokens(state, request.limiter);
         }
         match Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker)) {
             Poll::Pending => WaitStep::Sleep,

@@ -105,7 +105,7 @@ impl Limiter {
         }
     }
 
-    /// Returns whether the denial by `state` is certainly the client's own excess.
+    /// Returns whether the denial by `state` is certainly the client's own excess. Call it once for each denial.
     fn is_own_excess(
         &self,
         table: &RuleTable,
@@ -127,11 +127,13 @@ impl Limiter {
         {
             return false;
         }
+        let hits = u64::from(charge.hits.get());
+        let shortfalls = self.counters.allowance_shortfalls();
         if entry.schedule.policy_at(row.window.start).mode == SyncMode::Bounded
             && let Some(row) = self.counters.find(&row)
-            && let Some(admitted) = self.counters.allowance_shortfalls().admitted_hits(row)
+            && let Some(is_excess) = shortfalls.record_denial(row, hits, state.limit)
         {
-            return admitted + u64::from(charge.hits.get()) > state.limit;
+            return is_excess;
         }
         // A fault can withhold leases and holds, but adds no hits.
         let admitted = if entry.has_refunds || now.since(state.window.start) < DELAYED_REQUESTS_TIME {
@@ -139,7 +141,7 @@ impl Limiter {
         } else {
             self.counters.counts_of(&row).total()
         };
-        !follows_fault || admitted + u64::from(charge.hits.get()) > state.limit
+        !follows_fault || admitted + hits > state.limit
     }
 
     /// Raises the `Retry-After` of a denial to the time at which all limits of `charges` have room.

@@ -372,6 +372,11 @@ impl WaitHandle<'_> {
         self.rows.iter().eq(rows)
     }
 
+    /// Returns whether the request was woken to decide again, and has not resumed its wait.
+    pub(crate) fn is_retrying(&self) -> bool {
+        self.is_retrying
+    }
+
     /// Returns whether the request is the first in the queue of any of its rows. Later requests need not ask for the same
     /// tokens.
     #[must_use]

@@ -8,6 +8,7 @@ use super::Replication;
 use crate::bounded::{Escrow, EscrowChanges, LogProgress, ShareTable, TokenReply, TokenRequest, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::push::urgency::PushUrgency;
 use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
 
@@ -50,7 +51,17 @@ impl Replication {
             return transfer::zero_grant(true);
         };
         let (transfers, known) = self.borrow_transfers();
-        transfers.handle_request(known, requester, row, ask, now)
+        let reply = transfers.handle_request(known, requester, row, ask, now);
+        // The requester is about to deny, and needs this count to distinguish the client's excess from lost tokens.
+        if reply.empty
+            && self
+                .counters
+                .view(row)
+                .is_some_and(|view| view.own > view.published)
+        {
+            self.push_queue.enqueue(row, PushUrgency::Now, &mut self.rows);
+        }
+        reply
     }
 
     /// Enables token transfers. `shares` holds this replica's shares, which new rows start with. Call it once, before any other
