@@ -77,6 +77,10 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     760_642, // a node leaves after it has answered a poll in local mode
     762_163, // two replies to one report are reordered
     762_605, // the clocks step back soon after a stall
+    770_424, // a slow arbiter has granted itself the hits of two rules
+    771_472, // a node leaves with a row of a future window in its log
+    772_962, // two recalls overtake a grant of slots
+    780_702, // a node leaves after it has released its slots in local mode
 ];
 
 fn seeds() -> Range<u64> {

@@ -450,9 +450,14 @@ impl ReplicaLogs {
         }
     }
 
-    /// Cancels the pending gap request to `owner`, which has died.
+    /// Cancels the pending gap request to `owner`, which has died. A hole is retried without delay, because no node relays
+    /// the rows behind it until then.
     pub(crate) fn handle_replica_death(&mut self, owner: OriginIndex) {
-        self.get_mut(owner).gap_request_at = None;
+        let log = self.get_mut(owner);
+        log.gap_request_at = None;
+        if let Some(hole) = &mut log.hole {
+            hole.retry_at = UnixMillis(0);
+        }
     }
 
     /// Returns when [`ReplicaLogs::take_overdue_gaps`] must be called.

@@ -64,7 +64,6 @@ fn report_grant_to_standby(
 ) {
     let view = &leased.view;
     if demand.covered_hits > (leased.effective_limit / 8).max(1)
-        && !demand.has_multi_row_waiters
         && let Some(standby) = cx.peers.standby(view.key.key)
     {
         let covered = (view.own + demand.covered_hits).min(COUNT_MAX);
@@ -74,6 +73,7 @@ fn report_grant_to_standby(
             lease_ceiling: leased.effective_limit.max(covered),
             covered,
             wanted_ceiling: covered,
+            depends_on_other_limits: demand.has_multi_row_waiters,
             ..LeaseReport::default()
         };
         cx.peers

@@ -343,7 +343,12 @@ impl Ledger {
         let count = self.hits_by_node.get(&node);
         let entry = self.entry(node);
         if !cluster.is_responsive(node) {
-            // A lagging or unreachable node may read its grants at any time.
+            // A lagging or unreachable node may read its grants at any time. A former arbiter that still answers has sent its
+            // counts, which show whether another limit has denied its requests.
+            let is_superseded = |report: &LeaseReport| {
+                report.term == 0 && report.depends_on_other_limits && cluster.lagging_nodes.contains(&node)
+            };
+            let entry = entry.filter(|entry| !is_superseded(&entry.report.val));
             let spent = count.max(entry.map_or(0, |entry| entry.covered_count));
             return HitTotals { leased: spent, spent };
         }

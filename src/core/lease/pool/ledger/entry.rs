@@ -114,8 +114,12 @@ impl LedgerEntry {
     }
 
     pub(crate) fn unused_lease(&self) -> u64 {
-        let spare_grants = self.grants_in_transit() - self.demand_covered_by_grants();
-        self.report.unused_lease.saturating_add(spare_grants)
+        self.report.unused_lease.saturating_add(self.spare_grants())
+    }
+
+    /// Returns the part of the grants in transit that no request waits for.
+    pub(crate) fn spare_grants(&self) -> u64 {
+        self.grants_in_transit() - self.demand_covered_by_grants()
     }
 
     pub(crate) fn slots(&self, shape: PoolShape) -> u64 {

@@ -185,7 +185,7 @@ impl PoolLedger {
         self.deny_without_recall(view.cluster);
         let wants_round = self.needs_recall_round(view.cluster, is_overcommitted, now.monotonic);
         if wants_round && now.monotonic >= self.next_recall_round_at {
-            self.start_round(view.cluster, now.monotonic, messages);
+            self.start_round(view, now.monotonic, messages);
         }
         let may_keep = !is_contended
             && self.recall_round.is_none()

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::entry::LedgerEntry;
-use super::{Messages, PoolLedger};
+use super::{ArbiterClusterView, Messages, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
@@ -62,7 +62,13 @@ impl PoolLedger {
                 || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
     }
 
-    pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
+    pub(super) fn start_round(
+        &mut self,
+        view: ArbiterClusterView<'_>,
+        now: Duration,
+        messages: &mut Messages,
+    ) {
+        let cluster = view.cluster;
         for entry in &mut self.entries {
             entry.demand_before_recall = if entry.needs_decision() {
                 entry.unmet_demand()
@@ -85,6 +91,14 @@ impl PoolLedger {
         });
         self.next_recall_round_at = now + RECALL_ROUND_INTERVAL;
         self.send_recalls(cluster, now, messages);
+        // The round does not wait for leaving nodes, but their reported slots may be outdated.
+        let recall = LeaseMessage::PoolRecall(PoolRecall {
+            shape: self.shape,
+            round: id,
+        });
+        let leaving = view.leaving_nodes.iter().filter_map(|node| self.entry(*node));
+        let holders = leaving.filter(|entry| entry.slots(self.shape) > 0);
+        messages.extend(holders.map(|entry| (entry.node, recall)));
     }
 
     /// Returns the highest round ID that a node has reported. IDs are times, and two rounds can start in one microsecond.
@@ -137,9 +151,14 @@ impl PoolLedger {
     /// Ends a recall round. Denies the requests that were waiting before the round began, unless another round can still serve
     /// them.
     pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
-        // A recall can overtake a grant. The tokens of that grant are then returned only in the next round.
-        let has_all_tokens = self.shape.is_bucket() && !self.has_unused_leases(cluster);
-        let is_conclusive = (self.has_finished_recall || has_all_tokens) && !self.any_usage_unknown(cluster);
+        // A recall can overtake a grant. That grant is then returned only in the next round.
+        let has_all_leases = if self.shape.is_bucket() {
+            self.has_finished_recall || !self.has_unused_leases(cluster)
+        } else {
+            let mut entries = cluster.responsive().filter_map(|node| self.entry(node));
+            self.has_finished_recall && entries.all(|entry| entry.spare_grants() == 0)
+        };
+        let is_conclusive = has_all_leases && !self.any_usage_unknown(cluster);
         self.has_finished_recall = true;
         for entry in &mut self.entries {
             let overdue = std::mem::take(&mut entry.demand_before_recall);
