@@ -1,7 +1,7 @@
 //! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
-use weir_rules::{Rule, SyncMode, WindowLimits, parent_rule_name};
+use weir_rules::{Rule, SyncMode, WindowLimit, WindowLimits, parent_rule_name};
 
 use crate::Config;
 use crate::diagnostics::error::{ErrorCollector, Origin};
@@ -96,7 +96,8 @@ impl Config {
                 format!("{}: {}{remedy}{}", error.key, error.problem, error.remedy)
             });
             let own = tier.map_or_else(String::new, |tier| format!("overrides[{tier}]."));
-            return Err(described.collect::<Vec<_>>().join(". ").replace(&own, ""));
+            let message = described.collect::<Vec<_>>().join(". ").replace(&own, "");
+            return Err(quote_limits(&message, windows));
         }
         let windows = windows.iter().map(|text| text.parse());
         let mut limits = windows
@@ -105,6 +106,22 @@ impl Config {
         limit_kinds::inherit_queue_and_ban(&mut limits, &rule.windows);
         Ok(limits.into())
     }
+}
+
+/// Adds the limit to each of its positions in `message`, because a merged change has no list that the operator has seen.
+fn quote_limits(message: &str, windows: &[String]) -> String {
+    let quote = |word: &str| {
+        let (index, rest) = word.strip_prefix("windows[")?.split_once(']')?;
+        let limit = windows.get(index.parse::<usize>().ok()?)?;
+        Some(format!(
+            "windows[{index}] ({}){rest}",
+            limit.parse::<WindowLimit>().ok()?
+        ))
+    };
+    let words = message
+        .split(' ')
+        .map(|word| quote(word).unwrap_or_else(|| word.to_owned()));
+    words.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -132,6 +149,7 @@ mod tests {
             (vec!["9/minuet"], "windows[0]"),
             (vec![], "windows"),
             (vec!["9/minute", "5/hour"], "unreachable"),
+            (vec!["9/minute", "5/hour"], "windows[1] (5/hour): "),
             (vec!["9/minute", "8/60s"], "same period"),
             (vec!["2/minute"], "hits"),
         ] {

@@ -154,7 +154,9 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
     let has = |part: CountBy| parts.contains(&KeyPart::CountBy(part));
     let is_shared = has_non_client_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
-    let mut texts = name.split(KEY_PART_SEPARATOR);
+    // The name of a combined key is not a client of a rule with fewer parts.
+    let part_count = if is_shared { usize::MAX } else { parts.len() };
+    let mut texts = name.splitn(part_count, KEY_PART_SEPARATOR);
     let address = texts.clone().find_map(|text| text.parse().ok());
     let consumer = by_consumer.then(|| texts.find_map(|text| find_consumer(config, text)));
     let client = ClientAttributes {
@@ -181,5 +183,22 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
             _ => None,
         }
         .filter(|is_configured| *is_configured || is_checked),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_combined_name_is_not_a_consumer() {
+        let yaml = "upstreams: [{name: up, targets: [http://h:1]}]\nconsumers: [{name: alice}]\n\
+            routes: [{name: home, upstream: up, auth: on}]\nrules: [{name: r, by: consumer, windows: 5/minute}]\nnode_id: a";
+        let config = Config::from_yaml("test", yaml).unwrap();
+        let is_configured = |name| select_tier(&config, &config.limits.rules[0], name).is_client_configured;
+        assert_eq!(
+            ["alice", "alice + 192.0.2.7"].map(is_configured),
+            [Some(true), Some(false)]
+        );
     }
 }

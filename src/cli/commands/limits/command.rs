@@ -10,7 +10,9 @@ use weir_client::admin::unsupported;
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
 use crate::commands::limits::format::{print_change_outcome, print_text_or_json, rule_path};
 use crate::commands::limits::lookup::format_client;
-use crate::commands::limits::rules::{change, format_preview, format_reset, format_rules};
+use crate::commands::limits::rules::{
+    change, format_kept_bucket, format_preview, format_reset, format_rules,
+};
 use crate::commands::limits::units::RuleUnits;
 use crate::commands::limits::{bans, client_overrides, history, top};
 use crate::output::print_err;
@@ -97,12 +99,14 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 return print_text_or_json(args, &preview, || format_preview(&preview, units));
             }
             // Ignore errors here: the change request reports an unknown rule in more detail.
-            let previous: Option<RuleView> = match lasting {
-                Some(_) => node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok(),
-                None => None,
-            };
+            let previous: Option<RuleView> = node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok();
+            let kept = previous.as_ref().filter(|_| keep);
+            let note = kept.and_then(|view| format_kept_bucket(view, &request.windows, units));
             change(&mut node, args, units, method, &rule, Some(request)).await?;
-            if let Some(previous) = previous.filter(|previous| previous.change.is_some()) {
+            if let Some(note) = note {
+                print_err(format_args!("{note}"));
+            }
+            if let Some(previous) = previous.filter(|it| lasting.is_some() && it.change.is_some()) {
                 print_err(format_args!(
                     "the previous runtime change ({}) will not be restored when this one expires",
                     units.format_limits(&rule, &previous.windows)

@@ -80,6 +80,25 @@ pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
     }
 }
 
+/// Returns a note if `--keep` adds a window that was probably meant as the new rate of the rule's bucket.
+pub(super) fn format_kept_bucket(rule: &RuleView, requested: &[String], units: &RuleUnits) -> Option<String> {
+    let parse =
+        |texts: &[String]| Vec::from_iter(texts.iter().filter_map(|it| it.parse::<WindowLimit>().ok()));
+    let (current, requested) = (parse(&rule.windows), parse(requested));
+    let bucket = current
+        .iter()
+        .find(|it| matches!(it.kind(), LimitKind::Bucket { .. }))?;
+    if requested.iter().any(|it| it.replaces(*bucket)) {
+        return None;
+    }
+    let is_added = |it: &&WindowLimit| it.is_window() && !current.iter().any(|known| known.replaces(**it));
+    let window = requested.iter().find(is_added)?;
+    let bucket = units.format_limits(&rule.name, &[bucket.to_string()]);
+    Some(format!(
+        "note: {window} is an additional window, and {bucket} still applies; to change that rate, set '{window} burst N'"
+    ))
+}
+
 pub(super) fn format_reset(view: &ResetView, units: &RuleUnits) -> String {
     let left = |it: &ResetWindowView| format_amount(units, &view.rule, (it.remaining, it.limit), &it.period);
     let left: Vec<_> = view.windows.iter().map(left).collect();
@@ -206,6 +225,23 @@ mod tests {
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
         lines.collect()
+    }
+
+    #[test]
+    fn a_window_that_is_added_beside_a_bucket_gets_a_note() {
+        let mut rule = sample_rule_view();
+        rule.windows[0] = "1/second burst 5".to_owned();
+        let note = |requested: &[&str]| {
+            let requested: Vec<_> = requested.iter().map(ToString::to_string).collect();
+            format_kept_bucket(&rule, &requested, &RuleUnits::default())
+        };
+        assert!(
+            note(&["9/second"])
+                .unwrap()
+                .contains("1/second burst 5 still applies")
+        );
+        assert_eq!(note(&["60/hour"]), None);
+        assert_eq!(note(&["9/second burst 9", "900/day"]), None);
     }
 
     #[test]
