@@ -12,6 +12,7 @@ rules:
   - name: tokens
     windows: [1000/day]
     hits:
+      # Each request holds 1 until its response. Set `all` to hold a typical cost instead.
       response_header: x-weir-cost
       hide_response_header: true
 
