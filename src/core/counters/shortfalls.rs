@@ -7,6 +7,9 @@ use weir_rules::{RuleId, UnixMillis};
 
 use crate::table::RowRef;
 
+/// Leaves room for retries under a small limit.
+const EXCUSED_DENIALS_MIN: u64 = 100;
+
 /// Shared by the gossip thread, bans and findings.
 #[derive(Default)]
 pub(crate) struct AllowanceShortfalls(Mutex<State>);
@@ -15,24 +18,23 @@ pub(crate) struct AllowanceShortfalls(Mutex<State>);
 struct State {
     /// The admitted hits of the exhausted rows, which count missing tokens as spent.
     admitted_hits: HashMap<RowRef, u64>,
-    /// The hits that this node has denied below the limit.
-    early_denied_hits: HashMap<RowRef, u64>,
+    /// The number of requests that this node has denied below the limit.
+    early_denials: HashMap<RowRef, u64>,
     reported_until: BTreeMap<RuleId, UnixMillis>,
 }
 
 impl AllowanceShortfalls {
     /// Records a denial of `hits`, and returns whether it is the client's own excess; `None` unless `row` is exhausted.
     ///
-    /// After a loss, no client can reach its limit. Early denials therefore become an excess once they alone exceed the limit,
-    /// which leaves room for retries.
+    /// After a loss, no client can reach its limit. Early denials therefore become an excess once their number exceeds the limit.
     pub(crate) fn record_denial(&self, row: RowRef, hits: u64, limit: u64) -> Option<bool> {
         let mut state = self.lock();
         if state.admitted_hits.get(&row)?.saturating_add(hits) > limit {
             return Some(true);
         }
-        let denied = state.early_denied_hits.entry(row).or_default();
-        *denied = denied.saturating_add(hits);
-        Some(*denied > limit)
+        let denied = state.early_denials.entry(row).or_default();
+        *denied = denied.saturating_add(1);
+        Some(*denied > limit.max(EXCUSED_DENIALS_MIN))
     }
 
     pub(crate) fn set_admitted_hits(&self, row: RowRef, hits: u64) {
@@ -46,7 +48,7 @@ impl AllowanceShortfalls {
     pub(crate) fn remove_row(&self, row: RowRef) {
         let mut state = self.lock();
         state.admitted_hits.remove(&row);
-        state.early_denied_hits.remove(&row);
+        state.early_denials.remove(&row);
     }
 
     /// Reports that `rule` has denied a client below its limit.

@@ -76,8 +76,9 @@ fn check(scenario: &Scenario, run: &RunResult) -> Result<bool, String> {
                 return Err(format!("unreported early denial: {reply:?}"));
             }
             ReplyKind::Denied(_) => {
-                *denied += hits;
-                *excess_denials += usize::from((*admitted + hits).max(*denied) > old.min(new));
+                *denied += 1;
+                *excess_denials +=
+                    usize::from(*admitted + hits > old.min(new) || *denied > old.min(new).max(100));
             }
             ReplyKind::Banned if *excess_denials < DENIALS_PER_BAN => {
                 return Err(format!("ban without excess: {reply:?}"));
@@ -151,17 +152,18 @@ fn simultaneous_requests_of_any_cost_get_the_whole_limit() {
 
 #[test]
 fn a_burst_causes_a_ban_only_if_lost_allowance_does_not_explain_its_denials() {
-    for (situation, nodes, requests, is_banned) in [
-        (Situation::Healthy, 3, 63, false),
-        (Situation::Healthy, 3, 80, true),
-        (Situation::Healthy, 1, 66, true),
-        // The 20 requests that the crash denies are each sent three times.
-        (Situation::Crash, 1, 100, false),
-        (Situation::Crash, 1, 110, true),
-        (Situation::Crash, 2, 200, true),
+    for (situation, nodes, requests, cost, is_banned) in [
+        (Situation::Healthy, 3, 63, 1, false),
+        (Situation::Healthy, 3, 80, 1, true),
+        (Situation::Healthy, 1, 66, 1, true),
+        // The 20 requests that the crash denies are each sent five times.
+        (Situation::Crash, 1, 140, 1, false),
+        (Situation::Crash, 1, 20, 45, false),
+        (Situation::Crash, 1, 150, 1, true),
+        (Situation::Crash, 2, 300, 1, true),
     ] {
         let mut scenario = three_nodes(situation);
-        add_requests(&mut scenario, 0, &vec![1; requests], nodes, 8 * SECOND);
+        add_requests(&mut scenario, 0, &vec![cost; requests], nodes, 8 * SECOND);
         add_requests(&mut scenario, 0, &[1], 1, 9 * SECOND);
         let last = run::simulate(&scenario).replies.pop().unwrap();
         assert_eq!(
