@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster_tests::cluster::bounded::{
     RECOVERY_WINDOWS_MAX, assert_limit_used, bounded_cluster_builder, verified_admitted_count,
 };
-use cluster_tests::{Client, Cluster, Flood, Tally};
+use cluster_tests::{Burst, Client, Cluster, Flood, Tally};
 use hyper::StatusCode;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -38,6 +38,22 @@ async fn the_whole_limit_is_there_for_whoever_asks_one_node_only() {
         flood_and_count_admitted(&cluster, LIMIT, "loyal", one, 6, OFFERED_REQUEST_COUNT).await,
         LIMIT,
     );
+}
+
+/// Workers decide while the gossip thread applies the grants, which the simulator cannot show.
+#[tokio::test]
+async fn tokens_in_transfer_deny_no_client_within_its_limit() {
+    let builder = Cluster::with_limit(3).rate_limit(3, "year").sync_mode("bounded");
+    let builder = builder.config_yaml("bounded: {allow_long_windows: true, wait: 10s}");
+    // The first node has the whole allowance, and the second gets the requests.
+    let mut cluster = builder.node_count(1).start().await;
+    cluster.add_node().await_ready().await;
+    cluster.await_formed().await;
+    let mut burst = Burst::connect(&cluster.proxy_addresses()[1..], 3).await;
+    for client in (0..300).map(|number| format!("client-{number}")) {
+        burst.send_on_all_connections(&client).await;
+        assert_eq!(cluster.upstream.request_count(&client), 3, "{client}");
+    }
 }
 
 /// The first node gets four of seven requests, the second two, the third one.

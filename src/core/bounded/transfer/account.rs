@@ -17,6 +17,11 @@ impl TokenAccount for RowAccount<'_> {
     }
 
     fn deduct(&mut self, hits: u64) -> u64 {
+        // A concurrent decision must not take the grant for spent. The caller then recomputes the peers' hits.
+        if let Some(view) = self.counters.view(self.row) {
+            self.counters
+                .replace_peers_less(self.row, view.peers, view.outstanding + hits);
+        }
         self.counters.take_rights(self.row, hits).unwrap_or(0)
     }
 }

@@ -65,10 +65,8 @@ impl TokenTransfers {
         };
         let peer_request = (requester.id_hash(), request);
         let reply = transfers.handle_request(peer_request, has_priority, waiting, &mut account);
-        if reply.granted > before {
-            self.stats.granted += reply.granted - before;
-            self.recompute_peer_hits(context, row);
-        }
+        self.stats.granted += reply.granted - before;
+        self.recompute_peer_hits(context, row);
         reply
     }
 

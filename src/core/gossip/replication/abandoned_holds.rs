@@ -65,7 +65,7 @@ impl Replication {
                     && let Some(refunds) =
                         self.find_or_insert_row(&key.companion(CompanionKind::Refunds), now)
                 {
-                    self.merge_count(refunds, peer.origin(), peer.count(), now);
+                    self.merge_count(refunds, peer.origin(), peer.count(), &[], now);
                 }
             }
         }

@@ -59,7 +59,7 @@ impl Replication {
         };
         if let Some(row) = row
             && count > 0
-            && self.merge_count(row, sender, count, now) != MergeResult::Unchanged
+            && self.merge_count(row, sender, count, &[], now) != MergeResult::Unchanged
         {
             self.unlogged_peer_counts.record_unlogged_count(sender, row);
         }

@@ -3,7 +3,7 @@
 use weir_rules::{Now, RowKey};
 
 use super::Replication;
-use crate::gossip::codec::{Delta, DeltaRow};
+use crate::gossip::codec::{Delta, DeltaRow, Grant};
 use crate::gossip::g_counter::MergeResult;
 use crate::gossip::log::replica_logs::{PendingRow, RowRejection};
 use crate::gossip::log::version_log::OriginIndex;
@@ -114,10 +114,9 @@ impl Replication {
             self.reject_row(sender, log, row, RowRejection::TableFull, now);
             return None;
         };
-        let merge = self.merge_count(found, subject, row.count, now);
+        let merge = self.merge_count(found, subject, row.count, &row.grants, now);
         let was_unlogged = self.unlogged_peer_counts.record_logged_count(subject, found);
         let (transfers, known) = self.borrow_transfers();
-        transfers.merge_grants(known, found, subject, &row.grants);
         if merge != MergeResult::Unchanged
             && known.origins.get(subject).is_some_and(|origin| !origin.is_live())
             && let Some(view) = known.counters.view(found)
@@ -131,12 +130,13 @@ impl Replication {
         })
     }
 
-    /// Merges the `count` of `subject` into `row`, and makes the increase visible to rate limit decisions.
+    /// Merges the `count` and the `grants` of `subject` into `row`, and makes the increase visible to rate limit decisions.
     pub(super) fn merge_count(
         &mut self,
         row: RowRef,
         subject: OriginIndex,
         count: u64,
+        grants: &[Grant],
         now: Now,
     ) -> MergeResult {
         let Some(state) = self.rows.get_mut(row) else {
@@ -145,10 +145,12 @@ impl Replication {
         let merge = state.counts.merge(subject, count);
         self.origins.record_row_merge(subject, merge);
         self.restored_rows.record_peer_count(row, subject, count);
+        let (transfers, known) = self.borrow_transfers();
+        // The count includes the grants. If it became visible first, a concurrent decision would take them for spent.
+        transfers.merge_grants(known, row, subject, grants);
         if merge != MergeResult::Unchanged {
-            self.stats.rows_merged += 1;
-            let (transfers, known) = self.borrow_transfers();
             transfers.add_peer_hits(known, row, merge.increase());
+            self.stats.rows_merged += 1;
             if let Some(view) = self.counters.view(row) {
                 // Frames carry no times. The time of arrival is close enough, unless this node is catching up.
                 if (view.slides() || self.counters.is_refundable(view.key.rule)) && self.is_caught_up() {

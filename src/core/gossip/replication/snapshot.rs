@@ -65,8 +65,8 @@ impl Replication {
         }
         self.origins.record_row_merge(subject, merge);
         let (transfers, known) = self.borrow_transfers();
-        transfers.add_peer_hits(known, found, merge.increase());
         transfers.merge_grants(known, found, subject, &row.grants);
+        transfers.add_peer_hits(known, found, merge.increase());
         self.schedule_abandoned_hold_scan(&row.key, subject, now);
         self.restored_rows.insert(found, subject, row.count);
         true
