@@ -1,7 +1,7 @@
 //! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
-use weir_rules::{Rule, SyncMode, WindowLimit, WindowLimits, parent_rule_name};
+use weir_rules::{MicroDollars, Rule, SyncMode, WindowLimit, WindowLimits, parent_rule_name};
 
 use crate::Config;
 use crate::diagnostics::error::{ErrorCollector, Origin};
@@ -97,7 +97,8 @@ impl Config {
             });
             let own = tier.map_or_else(String::new, |tier| format!("overrides[{tier}]."));
             let message = described.collect::<Vec<_>>().join(". ").replace(&own, "");
-            return Err(quote_limits(&message, windows));
+            let counts_money = family.iter().any(RuleDefinition::counts_money);
+            return Err(quote_limits(&message, windows, counts_money));
         }
         let windows = windows.iter().map(|text| text.parse());
         let mut limits = windows
@@ -109,14 +110,16 @@ impl Config {
 }
 
 /// Adds the limit to each of its positions in `message`, because a merged change has no list that the operator has seen.
-fn quote_limits(message: &str, windows: &[String]) -> String {
+fn quote_limits(message: &str, windows: &[String], counts_money: bool) -> String {
     let quote = |word: &str| {
         let (index, rest) = word.strip_prefix("windows[")?.split_once(']')?;
-        let limit = windows.get(index.parse::<usize>().ok()?)?;
-        Some(format!(
-            "windows[{index}] ({}){rest}",
-            limit.parse::<WindowLimit>().ok()?
-        ))
+        let limit: WindowLimit = windows.get(index.parse::<usize>().ok()?)?.parse().ok()?;
+        let text = if counts_money {
+            MicroDollars::format_limit_in_dollars(limit)
+        } else {
+            limit.to_string()
+        };
+        Some(format!("windows[{index}] ({text}){rest}"))
     };
     let words = message
         .split(' ')

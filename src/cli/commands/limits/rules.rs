@@ -8,7 +8,7 @@ use weir_admin::views::{
 };
 use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
-use weir_core::{LimitKind, SyncMode, WindowLimit};
+use weir_core::{LimitKind, MicroDollars, SyncMode, WindowLimit};
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::format::{
@@ -82,20 +82,28 @@ pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
 
 /// Returns a note if `--keep` adds a window that was probably meant as the new rate of the rule's bucket.
 pub(super) fn format_kept_bucket(rule: &RuleView, requested: &[String], units: &RuleUnits) -> Option<String> {
-    let parse =
-        |texts: &[String]| Vec::from_iter(texts.iter().filter_map(|it| it.parse::<WindowLimit>().ok()));
-    let (current, requested) = (parse(&rule.windows), parse(requested));
+    let name = &rule.name;
+    let parse = |text: &String| {
+        MicroDollars::to_hits(text, units.counts_money(name))
+            .ok()?
+            .parse()
+            .ok()
+    };
+    let requested: Vec<WindowLimit> = requested.iter().filter_map(parse).collect();
+    let current: Vec<WindowLimit> = rule.windows.iter().filter_map(|it| it.parse().ok()).collect();
     let bucket = current
         .iter()
         .find(|it| matches!(it.kind(), LimitKind::Bucket { .. }))?;
-    if requested.iter().any(|it| it.replaces(*bucket)) {
+    let window = requested
+        .iter()
+        .find(|it| it.is_window() && it.period == bucket.period)?;
+    if requested.iter().any(|it| it.replaces(*bucket)) || current.iter().any(|it| it.replaces(*window)) {
         return None;
     }
-    let is_added = |it: &&WindowLimit| it.is_window() && !current.iter().any(|known| known.replaces(**it));
-    let window = requested.iter().find(is_added)?;
-    let bucket = units.format_limits(&rule.name, &[bucket.to_string()]);
+    let [window, bucket] = [window, bucket].map(|it| units.format_limits(name, &[it.to_string()]));
     Some(format!(
-        "note: {window} is an additional window, and {bucket} still applies; to change that rate, set '{window} burst N'"
+        "note: {window} is an additional window, and {bucket} still applies; to change the rate instead, \
+         run `weir limits unset {name}` and set '{window} burst N'"
     ))
 }
 
@@ -240,8 +248,8 @@ mod tests {
                 .unwrap()
                 .contains("1/second burst 5 still applies")
         );
-        assert_eq!(note(&["60/hour"]), None);
-        assert_eq!(note(&["9/second burst 9", "900/day"]), None);
+        assert_eq!(note(&["900/day"]), None);
+        assert_eq!(note(&["9/second burst 9", "12/second"]), None);
     }
 
     #[test]
