@@ -162,8 +162,8 @@ MUTATIONS = [
     Mutation(
         "first-round-denies-slots",
         "lease/pool/ledger/rounds.rs",
-        "(self.has_finished_recall ||",
-        "(ON || self.has_finished_recall ||",
+        "self.has_finished_recall && entries",
+        "(ON || self.has_finished_recall) && entries",
         "tests::pools::a_worker_that_moves",
     ),
     Mutation(
