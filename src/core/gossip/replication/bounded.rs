@@ -57,7 +57,7 @@ impl Replication {
             && self
                 .counters
                 .view(row)
-                .is_some_and(|view| view.own > view.published)
+                .is_some_and(|view| view.rights() == 0 && view.own > view.published)
         {
             self.push_queue.enqueue(row, PushUrgency::Now, &mut self.rows);
         }
