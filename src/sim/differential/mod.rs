@@ -81,6 +81,7 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     771_472, // a node leaves with a row of a future window in its log
     772_962, // two recalls overtake a grant of slots
     780_702, // a node leaves after it has released its slots in local mode
+    811_426, // holds end under another arbiter during a partition
 ];
 
 fn seeds() -> Range<u64> {

@@ -28,7 +28,7 @@ pub(super) struct RecallRound {
 impl PoolLedger {
     /// Denies the token requests that could not be served even if all unused leases were recalled.
     pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>) {
-        if !self.shape.is_bucket() || self.waiting_nodes.is_empty() {
+        if !self.shape.is_bucket() || self.waiting_nodes.is_empty() || self.has_outdated_holds() {
             return;
         }
         let tokens = self.balance.available_tokens(self.shape);
@@ -38,6 +38,12 @@ impl PoolLedger {
                 entry.deny_demand(entry.unmet_demand(), entry.report.serial);
             }
         }
+    }
+
+    /// Returns whether a node may have reported the end of its holds to another arbiter, during an undetected partition.
+    fn has_outdated_holds(&self) -> bool {
+        let is_outdated = |entry: &LedgerEntry| entry.held_tokens > 0 && entry.may_hold_implicit_lease;
+        self.entries.iter().any(is_outdated)
     }
 
     pub(super) fn has_unused_leases(&self, cluster: Cluster<'_>) -> bool {
@@ -59,6 +65,7 @@ impl PoolLedger {
         self.recall_round.is_none()
             && (has_stale_slots
                 || self.next_holder_poll().is_some_and(|at| at <= now)
+                || is_short && self.has_outdated_holds()
                 || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
     }
 
