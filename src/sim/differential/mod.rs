@@ -82,6 +82,8 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     772_962, // two recalls overtake a grant of slots
     780_702, // a node leaves after it has released its slots in local mode
     811_426, // holds end under another arbiter during a partition
+    823_848, // a recall overtakes the grants for requests with mixed costs
+    824_369, // an idle node's former concurrency limit starts a ledger
 ];
 
 fn seeds() -> Range<u64> {

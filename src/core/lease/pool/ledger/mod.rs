@@ -105,8 +105,10 @@ impl PoolLedger {
             return;
         }
         // A node without requests still reports the limit that the client had before a change.
-        let has_changed = entry.report.serial > 0 && entry.report.shape != report.shape;
-        if !report.shape.is_bucket() && (report.demand > 0 || has_changed) {
+        let last = &entry.report;
+        let is_active =
+            last.serial > 0 && (last.shape != report.shape || last.used_capacity < report.used_capacity);
+        if !report.shape.is_bucket() && (report.demand > 0 || is_active) {
             self.shape = report.shape;
         }
         entry.set_report(report);
@@ -172,7 +174,9 @@ impl PoolLedger {
         self.mark_possible_implicit_leases(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.unleased_capacity(view);
-        let is_final = is_round_over || !self.has_unused_leases(view.cluster);
+        // The first round may have overtaken grants of tokens, which the next one returns.
+        let is_last_round = self.has_finished_recall || !self.shape.is_bucket();
+        let is_final = is_round_over && is_last_round || !self.has_unused_leases(view.cluster);
         self.serve_waiting_nodes(&mut free, is_final, view.cluster);
         if !self.waiting_nodes.is_empty() || is_overcommitted {
             self.contended_until = now.monotonic + CONTENTION_PERIOD;
