@@ -172,7 +172,7 @@ impl PoolLedger {
         }
         self.update_balance(view.cluster, now.wall);
         self.mark_possible_implicit_leases(view.cluster, now.monotonic);
-        let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
+        let is_round_over = self.continue_round(view, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.unleased_capacity(view);
         // The first round may have overtaken grants of tokens, which the next one returns.
         let is_last_round = self.has_finished_recall || !self.shape.is_bucket();

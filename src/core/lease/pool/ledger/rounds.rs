@@ -88,24 +88,24 @@ impl PoolLedger {
             let has_holds = self.entry(*node).is_some_and(|entry| entry.held_tokens > 0);
             has_holds || self.lease_of(*node, cluster) > 0 || self.has_unknown_usage(*node)
         };
+        let leaving = view.leaving_nodes.iter().copied();
+        let leaving = leaving.filter(|node| self.is_leaving_holder(*node, view));
         let now_micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
         let id = now_micros.max(self.highest_reported_round_id() + 1);
         self.recall_round = Some(RecallRound {
             id,
-            pending_nodes: cluster.responsive().filter(holds).collect(),
+            pending_nodes: cluster.responsive().filter(holds).chain(leaving).collect(),
             attempts: 0,
             retry_at: now,
         });
         self.next_recall_round_at = now + RECALL_ROUND_INTERVAL;
         self.send_recalls(cluster, now, messages);
-        // The round does not wait for leaving nodes, but their reported slots may be outdated.
-        let recall = LeaseMessage::PoolRecall(PoolRecall {
-            shape: self.shape,
-            round: id,
-        });
-        let leaving = view.leaving_nodes.iter().filter_map(|node| self.entry(*node));
-        let holders = leaving.filter(|entry| entry.slots(self.shape) > 0);
-        messages.extend(holders.map(|entry| (entry.node, recall)));
+    }
+
+    /// Returns whether `node` is leaving, and has reported slots that may be free by now.
+    fn is_leaving_holder(&self, node: OriginIndex, view: ArbiterClusterView<'_>) -> bool {
+        view.leaving_nodes.contains(&node)
+            && self.entry(node).is_some_and(|entry| entry.slots(self.shape) > 0)
     }
 
     /// Returns the highest round ID that a node has reported. IDs are times, and two rounds can start in one microsecond.
@@ -117,7 +117,7 @@ impl PoolLedger {
     /// Retransmits the recalls whose timer has expired. Returns whether the round has just ended.
     pub(super) fn continue_round(
         &mut self,
-        cluster: Cluster<'_>,
+        view: ArbiterClusterView<'_>,
         now: Duration,
         messages: &mut Messages,
     ) -> bool {
@@ -126,12 +126,14 @@ impl PoolLedger {
         };
         round.pending_nodes.retain(|node| {
             let answered = self.entry(*node).map(|entry| entry.report.recall_round);
-            answered != Some(round.id) && cluster.is_responsive(*node)
+            // A leaving node may have exited, so its recall is not repeated.
+            let may_answer = now < round.retry_at && self.is_leaving_holder(*node, view);
+            answered != Some(round.id) && (view.cluster.is_responsive(*node) || may_answer)
         });
         let is_over = round.pending_nodes.is_empty();
         if !is_over {
             self.recall_round = Some(round);
-            self.send_recalls(cluster, now, messages);
+            self.send_recalls(view.cluster, now, messages);
         }
         is_over
     }
