@@ -15,6 +15,7 @@ use super::scenario::{
 const RARE_SEEDS: &[u64] = &[
     321,   // a burst on a node without a share
     1_124, // a late count voids the replies of empty peers
+    1_543, // denied requests compete for the last token
 ];
 
 /// Returns a combined scenario within the assumptions of bounded mode, whose requests all fall into one window.

@@ -231,8 +231,12 @@ impl RowTransfers {
         self.peers_empty_since = None;
     }
 
-    /// Clears the exhausted state. Returns whether it was set.
+    /// Clears the exhausted state, and the demand that was denied in it. Returns whether the state was set.
     pub(super) fn clear_exhausted(&mut self) -> bool {
+        // That demand has exceeded all remaining tokens. It would only take them from cheaper requests on other nodes.
+        if self.is_exhausted {
+            self.max_denied_cost = 0;
+        }
         std::mem::take(&mut self.is_exhausted)
     }
 
