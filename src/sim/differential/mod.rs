@@ -46,7 +46,9 @@ const RARE_SEEDS: [u64; 10] = [
 ];
 const RARE_COMBINED_SEEDS: &[u64] = &[
     319,     // the standby of a stalled arbiter restarts
+    930,     // a slow node repeats a cost in a new term within a second
     1_498,   // the waits of a slow node time out under a rule with a ban
+    2_944,   // a new arbiter replies before it charges a cost
     700_022, // unreported tokens at a switch to local mode
     700_112, // the unused slots of a departing node
     700_118, // a departing arbiter's withdrawal is lost

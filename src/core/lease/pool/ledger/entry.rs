@@ -48,21 +48,22 @@ impl LedgerEntry {
     }
 
     /// Replaces the report with a newer one.
-    pub(crate) fn set_report(&mut self, report: &PoolReport) {
+    pub(crate) fn set_report(&mut self, report: &PoolReport, now: Duration) {
         if report.term != self.report.term || report.term == 0 {
             // A slow node can start several lease terms before it learns that its costs were charged. Do not charge those
             // costs again.
             let repeats = (report.used_capacity, report.charged_tokens)
                 == (self.report.used_capacity, self.report.charged_tokens);
-            let is_charged =
-                repeats && report.idle_millis >= REPORTED_IDLE_MILLIS_MAX && self.report.term > 0;
+            let was_idle = report.idle_millis >= REPORTED_IDLE_MILLIS_MAX
+                || Duration::from_millis(report.idle_millis) > now.saturating_sub(self.reported_at);
+            let is_charged = repeats && was_idle && self.report.term > 0;
             if !is_charged {
                 self.charged_tokens = report.charged_tokens;
             }
             (self.granted_total, self.demand_before_recall, self.refunded) =
                 (0, 0, report.token_holds.refunded);
         }
-        self.report = *report;
+        (self.report, self.reported_at) = (*report, now);
         self.granted_total = self.granted_total.max(report.granted_total);
         self.demand_before_recall = self.demand_before_recall.min(self.unmet_demand());
         self.needs_reply = report.term > 0;

@@ -111,8 +111,7 @@ impl PoolLedger {
         if !report.shape.is_bucket() && (report.demand > 0 || is_active) {
             self.shape = report.shape;
         }
-        entry.set_report(report);
-        entry.reported_at = now.monotonic;
+        entry.set_report(report, now.monotonic);
         entry.last_spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The replicated level can lack the last costs spent under the previous arbiter, so use the level in the node's first
         // report. Later reports only repeat this ledger's level.

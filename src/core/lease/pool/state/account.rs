@@ -290,7 +290,9 @@ impl Pool {
         if account.is_some_and(|account| !account.may_keep_unused) {
             self.cap_unused_lease(0);
         }
-        if is_closed && self.report_urgency == ReportUrgency::Never && !self.is_in_use() {
+        // A new arbiter confirms costs in a later reply. Without the lease, this node would miss it and report them again.
+        let is_settled = !self.is_in_use() && self.uncharged_usage() == 0;
+        if is_closed && self.report_urgency == ReportUrgency::Never && is_settled {
             (self.held_lease, self.used_by_others) = (None, 0);
             if grant.may_keep_unused {
                 // The bucket is not contended, and the holds of other nodes may be refunded.
