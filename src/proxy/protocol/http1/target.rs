@@ -76,15 +76,16 @@ pub(crate) fn authority_is_valid(authority: &[u8]) -> bool {
         let address = std::str::from_utf8(host).ok().map(str::parse::<Ipv6Addr>);
         return matches!(address, Some(Ok(_))) && port_is_valid(after.get(1..).unwrap_or_default());
     }
-    let colon = authority.iter().position(|&b| b == b':');
-    let end = colon.unwrap_or(authority.len());
-    let (host, port) = authority.split_at(end);
-    let is_host_byte = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_' | b'~');
-    (1..=HOST_BYTES_MAX).contains(&host.len()) && host.iter().all(is_host_byte) && port_is_valid(port)
+    let (host, port) = split_after_char_class(authority, ALLOWED_IN_HOST);
+    (1..=HOST_BYTES_MAX).contains(&host.len()) && port_is_valid(port)
 }
 
-fn all_in_char_class(bytes: &[u8], class: u8) -> bool {
-    bytes.iter().all(|&b| CHAR_CLASSES[usize::from(b)] & class != 0)
+/// Splits `bytes` before the first byte that is not in `class`.
+fn split_after_char_class(bytes: &[u8], class: u8) -> (&[u8], &[u8]) {
+    let end = bytes
+        .iter()
+        .position(|&b| CHAR_CLASSES[usize::from(b)] & class == 0);
+    bytes.split_at(end.unwrap_or(bytes.len()))
 }
 
 /// Returns whether `port` is empty, or a colon and a number up to 65,535. RFC 3986 §3.2.3 allows the number to be omitted.
@@ -114,12 +115,9 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
 
 /// Validates a path and query. Allows the characters of RFC 3986 §3.3 and §3.4, and those that browsers send unencoded.
 fn check_path_and_query(target: &[u8]) -> Result<(), Violation> {
-    let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
-    let (path, query) = target.split_at(end);
-    if all_in_char_class(path, ALLOWED_IN_PATH)
-        && all_in_char_class(query, ALLOWED_IN_QUERY)
-        && !has_overlong_utf8(path)
-    {
+    let (path, rest) = split_after_char_class(target, ALLOWED_IN_PATH);
+    let (query, invalid) = split_after_char_class(rest, ALLOWED_IN_QUERY);
+    if matches!(query, [] | [b'?', ..]) && invalid.is_empty() && !has_overlong_utf8(path) {
         Ok(())
     } else {
         Err(Violation::Target)
@@ -128,6 +126,7 @@ fn check_path_and_query(target: &[u8]) -> Result<(), Violation> {
 
 const ALLOWED_IN_PATH: u8 = 1;
 const ALLOWED_IN_QUERY: u8 = 2;
+const ALLOWED_IN_HOST: u8 = 4;
 
 /// The parts of a target in which each byte value is allowed. Beyond RFC 3986, browsers send `[ ] | ^` in paths, and also `{ }
 /// \` and the backquote in queries. A fragment is never allowed.
@@ -136,14 +135,15 @@ const CHAR_CLASSES: [u8; 256] = {
     let mut byte = 0;
     while byte < 256 {
         let b = byte as u8;
-        let common = b.is_ascii_alphanumeric()
-            || matches!(b, b'-' | b'.' | b'_' | b'~' | b'%' | b'!' | b'$' | b'&' | b'\'')
+        let common = matches!(b, b'%' | b'!' | b'$' | b'&' | b'\'')
             || matches!(
                 b,
                 b'(' | b')' | b'*' | b'+' | b',' | b';' | b'=' | b':' | b'@' | b'/'
             )
             || matches!(b, b'[' | b']' | b'|' | b'^');
-        if common {
+        if b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_' | b'~') {
+            table[byte] = ALLOWED_IN_HOST | ALLOWED_IN_PATH | ALLOWED_IN_QUERY;
+        } else if common {
             table[byte] = ALLOWED_IN_PATH | ALLOWED_IN_QUERY;
         } else if matches!(b, b'?' | b'{' | b'}' | b'\\' | b'`') {
             table[byte] = ALLOWED_IN_QUERY;
@@ -193,6 +193,27 @@ mod tests {
             "[::1]x", "[::g]", "[]", "[v1.a]", "a%00", "a?", "a#", "é",
         ] {
             assert!(!authority_is_valid(invalid.as_bytes()), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn each_part_of_a_target_allows_only_its_characters() {
+        for (before, after, punctuation) in [
+            ("/a", "b", "-._~%!$&'()*+,;=:@/[]|^?"),
+            ("/a", "b?c", "-._~%!$&'()*+,;=:@/[]|^?"),
+            ("/a?", "b", "-._~%!$&'()*+,;=:@/[]|^?{}\\`"),
+            ("http://a", "b", "-._~/?"),
+        ] {
+            for byte in 0..=u8::MAX {
+                let target = [before.as_bytes(), &[byte], after.as_bytes()].concat();
+                let is_allowed = byte.is_ascii_alphanumeric() || punctuation.as_bytes().contains(&byte);
+                assert_eq!(
+                    validate_target(b"GET", &target).is_ok(),
+                    is_allowed,
+                    "{}",
+                    target.escape_ascii()
+                );
+            }
         }
     }
 
