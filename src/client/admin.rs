@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::http::{Client, Response, admin_headers, is_connection_refused, require_ok};
+use crate::http::{Client, Response, admin_headers, is_connection_closed, is_connection_refused, require_ok};
 
 /// A client for the admin API of one node, over one connection.
 #[derive(Debug)]
@@ -76,8 +76,14 @@ impl AdminClient {
         body: Option<impl Serialize>,
     ) -> anyhow::Result<Response> {
         let body = Bytes::from(body.map_or(Ok(Vec::new()), |body| serde_json::to_vec(&body))?);
-        let headers = self.headers.clone();
-        let response = self.client.request(method, path, headers, body).await;
+        let (client, headers) = (&mut self.client, &self.headers);
+        let mut response = client
+            .request(method.clone(), path, headers.clone(), body.clone())
+            .await;
+        // A node closes a connection after a second without a request, which can pass while a large response is received.
+        if method.is_safe() && response.as_ref().is_err_and(is_connection_closed) {
+            response = client.request(method, path, headers.clone(), body).await;
+        }
         let response = response.map_err(|error| self.explain_error(error))?;
         if response.status.is_success() {
             return Ok(response);
@@ -138,4 +144,44 @@ pub fn is_unknown_path(response: &Response) -> bool {
 #[must_use]
 pub fn unsupported(feature: &str) -> anyhow::Error {
     anyhow!("this node's version does not support {feature}: upgrade it, or select a newer node with --admin")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Starts a server that answers the first request of each connection, and closes the connection on the second.
+    async fn client_of_closing_server() -> AdminClient {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = AdminClient::new(&listener.local_addr().unwrap().to_string(), None);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let mut lines = BufReader::new(stream).lines();
+                for response in ["HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", ""] {
+                    while lines.next_line().await.unwrap().is_some_and(|it| !it.is_empty()) {}
+                    lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+                }
+            }
+        });
+        client.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_closed_connection_repeats_a_read_but_not_a_change() {
+        for method in [
+            Method::GET,
+            Method::POST,
+            Method::PUT,
+            Method::PATCH,
+            Method::DELETE,
+        ] {
+            let mut client = client_of_closing_server().await;
+            client.send(Method::GET, "/", None::<()>).await.unwrap();
+            let second = client.send(method.clone(), "/", None::<()>).await;
+            assert_eq!(second.is_ok(), method == Method::GET, "{method}: {second:?}");
+        }
+    }
 }

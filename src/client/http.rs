@@ -248,6 +248,19 @@ pub fn is_connection_refused(error: &anyhow::Error) -> bool {
     causes.any(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
 }
 
+/// Returns whether the server closed the connection instead of responding.
+pub(crate) fn is_connection_closed(error: &anyhow::Error) -> bool {
+    error.chain().any(|cause| {
+        let kind = cause.downcast_ref().map(io::Error::kind);
+        matches!(
+            kind,
+            Some(io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe)
+        ) || cause
+            .downcast_ref()
+            .is_some_and(hyper::Error::is_incomplete_message)
+    })
+}
+
 /// Returns a client for each of `addresses`.
 ///
 /// # Errors

@@ -480,12 +480,7 @@ async fn a_slow_reader_gets_every_row_in_order() {
         "--admin",
         &cluster.nodes[0].admin_address().to_string(),
     ]);
-    let mut export = export
-        .env_clear()
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut export = export.env_clear().stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(export.stdout.take().unwrap()).lines();
     lines.next().unwrap().unwrap();
     // Longer than the node keeps an idle connection.
