@@ -154,8 +154,12 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
     let has = |part: CountBy| parts.contains(&KeyPart::CountBy(part));
     let is_shared = has_non_client_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
-    // The name of a combined key is not a client of a rule with fewer parts.
-    let part_count = if is_shared { usize::MAX } else { parts.len() };
+    // The name of a combined key is not a client of a rule with one part. In other names, a value may contain the separator.
+    let part_count = if is_shared || parts.len() > 1 {
+        usize::MAX
+    } else {
+        1
+    };
     let mut texts = name.splitn(part_count, KEY_PART_SEPARATOR);
     let address = texts.clone().find_map(|text| text.parse().ok());
     let consumer = by_consumer.then(|| texts.find_map(|text| find_consumer(config, text)));
@@ -189,6 +193,18 @@ pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelec
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_separator_in_another_value_does_not_hide_the_consumer() {
+        let yaml = "upstreams: [{name: up, targets: [http://h:1]}]\nconsumers: [{name: alice, groups: paid}]\n\
+            routes: [{name: home, upstream: up, auth: on}]\nnode_id: a\n\
+            rules: [{name: r, by: [consumer, 'header:x-app'], windows: 5/minute, \
+            overrides: [{name: paid, for: 'group:paid', windows: 9/minute}]}]";
+        let config = Config::from_yaml("test", yaml).unwrap();
+        let tiers = |name| select_tier(&config, config.rule("r").unwrap(), name).tiers;
+        assert_eq!(tiers("a + b + alice"), tiers("a + alice"));
+        assert_ne!(tiers("a + b + alice"), tiers("a + b + bob"));
+    }
 
     #[test]
     fn a_combined_name_is_not_a_consumer() {
