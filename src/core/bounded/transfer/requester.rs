@@ -265,7 +265,7 @@ impl TokenTransfers {
             }
             return self.schedule_retry(row, retry);
         }
-        if are_empty && transfers.mark_exhausted() {
+        if are_empty && transfers.mark_exhausted(context.counters.waiting().largest(row) > 0) {
             self.stats.exhausted += 1;
             self.schedule_denial_audit(row, need, DenialCause::PeersEmpty, now);
             self.recompute_peer_hits(context, row);

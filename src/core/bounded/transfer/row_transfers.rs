@@ -32,6 +32,8 @@ pub(super) struct RowTransfers {
     exchange: TokenExchange<u64>,
     /// Whether every live peer has replied that it has no tokens, with no gain reported since.
     is_exhausted: bool,
+    /// Whether the exhausted state has denied waiting requests.
+    has_denied_waiters: bool,
     /// The time since which every live peer is known to have no tokens.
     peers_empty_since: Option<Duration>,
     /// The time of the next attempt to get tokens for waiting requests.
@@ -231,17 +233,18 @@ impl RowTransfers {
         self.peers_empty_since = None;
     }
 
-    /// Clears the exhausted state, and the demand that was denied in it. Returns whether the state was set.
+    /// Clears the exhausted state. Returns whether it was set.
     pub(super) fn clear_exhausted(&mut self) -> bool {
-        // That demand has exceeded all remaining tokens. It would only take them from cheaper requests on other nodes.
-        if self.is_exhausted {
+        // The demand of denied waiters would take the last tokens from cheaper requests on other nodes. Their retries can wait again.
+        if std::mem::take(&mut self.has_denied_waiters) {
             self.max_denied_cost = 0;
         }
         std::mem::take(&mut self.is_exhausted)
     }
 
     /// Records that no replica has tokens left. Returns whether that is a change.
-    pub(super) fn mark_exhausted(&mut self) -> bool {
+    pub(super) fn mark_exhausted(&mut self, has_waiters: bool) -> bool {
+        self.has_denied_waiters |= has_waiters;
         !std::mem::replace(&mut self.is_exhausted, true)
     }
 
