@@ -198,7 +198,7 @@ mod tests {
     fn a_separator_in_another_value_does_not_hide_the_consumer() {
         let yaml = "upstreams: [{name: up, targets: [http://h:1]}]\nconsumers: [{name: alice, groups: paid}]\n\
             routes: [{name: home, upstream: up, auth: on}]\nnode_id: a\n\
-            rules: [{name: r, by: [consumer, 'header:x-app'], windows: 5/minute, \
+            rules: [{name: r, by: 'header:x-app+consumer', windows: 5/minute, \
             overrides: [{name: paid, for: 'group:paid', windows: 9/minute}]}]";
         let config = Config::from_yaml("test", yaml).unwrap();
         let tiers = |name| select_tier(&config, config.rule("r").unwrap(), name).tiers;
