@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from contextlib import ExitStack
+from dataclasses import replace
 
-from processes import NEVER_DENIES, Address, stopped_after, url
+from processes import NEVER_DENIES, Address, Process, stopped_after, url
 
-from .contestants import HOST, PATH, scratch, start_upstream, start_weir, text_of
-from .idle import start_cluster
+from .contestants import HOST, PATH, scratch, start_upstream, start_weir, start_weir_nodes, text_of
+from .load import Case, measure
 from .probe import probe
-from .workloads import BROWSER_HEADERS, headers
+from .workloads import BROWSER_HEADERS, cases, headers
 
 REQUESTS = 20_000
+# The workloads of `scripts/bench` whose features the other traffic lacks, and the duration of each.
+WORKLOADS = ("browser", "denied", "jwt", "cached-key", "close", "cluster", "cluster-bucket", "tls-ec", "tls-rsa")
+SECONDS = 4
 BROWSER = headers(*BROWSER_HEADERS, "x-forwarded-for: 192.0.2.7")
 # A gateway behind a balancer, with many routes, that logs, changes fields and denies.
 BUSY = {
@@ -33,7 +38,6 @@ def main() -> None:
     body = scratch() / "body"
     body.write_bytes(bytes(2_000))
     with stopped_after(upstream), ExitStack() as stack:
-        nodes = start_cluster(stack, address)
         plain = start_weir(address, None)
         stack.enter_context(plain.process)
         probe(plain)
@@ -46,8 +50,18 @@ def main() -> None:
                 ask(way, "medium?page=2", requests // 2, *BROWSER)
                 ask(way, "small", requests // 4, f"--data={body}")
                 ask(way, "large", requests // 100)
-        for node in nodes:
-            ask(("http", node.address, "--h1"), "small", REQUESTS // 4)
+        for case in cases():
+            if case.name in WORKLOADS:
+                run_workload(case, upstream, address)
+            if case.name == "cluster":
+                rules = [{**rule, "mode": "bounded"} for rule in case.features.weir["rules"]]
+                run_workload(replace(case, features=replace(case.features, weir={"rules": rules})), upstream, address)
+
+
+def run_workload(case: Case, upstream: Process, address: Address) -> None:
+    cpus = os.sched_getaffinity(0)
+    with ExitStack() as stack:
+        measure(case, [start_weir_nodes(stack, address, min(cpus), case.features)], upstream, SECONDS, max(cpus))
 
 
 def ask(way: tuple[str, Address, str], name: str, requests: int, *options: str) -> None:
