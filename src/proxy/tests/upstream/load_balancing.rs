@@ -5,6 +5,8 @@ use tokio::sync::Notify;
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+/// The ring depends on the ports of the servers, so `n` keys miss one of three servers with a probability of about 3 × (2/3)^n.
+const HASH_KEY_COUNT: u8 = 80;
 
 /// A server that responds with its name, and to `/health` with its configured health.
 pub(crate) struct NamedUpstream {
@@ -87,7 +89,7 @@ async fn the_same_key_goes_to_the_same_server_and_requests_without_one_take_turn
     ));
     with_timeout(async {
         let mut used = std::collections::HashSet::new();
-        for user in 0..20 {
+        for user in 0..HASH_KEY_COUNT {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nCookie: x=1; user={user}\r\n\r\n");
             let first = gateway.send_request(&request).await.body_text().to_owned();
             for _ in 0..3 {
@@ -122,7 +124,7 @@ async fn the_clients_address_and_a_header_are_keys_like_any_other() {
         ));
         with_timeout(async {
             let mut used = std::collections::HashSet::new();
-            for client in 0..20 {
+            for client in 0..HASH_KEY_COUNT {
                 let request = format!("GET / HTTP/1.1\r\nHost: a\r\n{field}: 192.0.2.{client}\r\n\r\n");
                 let first = gateway.send_request(&request).await.body_text().to_owned();
                 for _ in 0..3 {
@@ -160,7 +162,7 @@ async fn paths_and_parameters_are_keys_and_of_several_the_first_counts_that_a_re
         ));
         with_timeout(async {
             let mut used = std::collections::HashSet::new();
-            for number in 1..20 {
+            for number in 1..=HASH_KEY_COUNT {
                 let requests = same.map(|target| {
                     let target = target.replace('N', &number.to_string());
                     format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n")
