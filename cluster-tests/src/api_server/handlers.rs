@@ -71,6 +71,7 @@ impl Server {
                 response.headers_mut().insert(RETRY_AFTER, "1".parse().unwrap());
                 return response;
             }
+            Some(Fault::SlowWrites(delay)) if call.method != Method::GET => tokio::time::sleep(delay).await,
             Some(Fault::Forbidden) => return status_response(StatusCode::FORBIDDEN),
             Some(Fault::CrdNotInstalled) => {
                 return text_response(StatusCode::NOT_FOUND, "404 page not found\n");

@@ -28,6 +28,8 @@ pub enum Fault {
     SilentWatch,
     /// Another client modifies the object just before the next status write, which fails with 409.
     StatusConflict,
+    /// Each write takes this long.
+    SlowWrites(std::time::Duration),
 }
 
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
@@ -104,15 +104,24 @@ impl StatusWriter {
     }
 
     /// Sends all pending writes. Returns `false` if any failed with a transient error.
+    ///
+    /// Returns early if a newer result needs other Services, so that they do not wait for thousands of statuses. That result
+    /// triggers the next call, which sends the rest.
     async fn write_all(&mut self) -> bool {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
         let result = self.reconcile_results.borrow_and_update().clone();
         let writes = self.pending_writes(&snapshot, &result, now());
+        let mut results = self.reconcile_results.clone();
+        let services_changed = results
+            .wait_for(|newer| newer.services() != result.services())
+            .map(drop);
         let this = &*self;
-        let attempts = stream::iter(writes).map(|write| async {
-            let outcome = this.write(&write).await;
-            (write, outcome)
-        });
+        let attempts = stream::iter(writes)
+            .take_until(services_changed)
+            .map(|write| async {
+                let outcome = this.write(&write).await;
+                (write, outcome)
+            });
         let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
@@ -121,13 +130,10 @@ impl StatusWriter {
         is_done
     }
 
+    /// Lists Services first, because traffic depends on them.
     fn pending_writes(&mut self, snapshot: &Snapshot, result: &ReconcileResult, now: Instant) -> Vec<Write> {
         let (desired, objects) = (&*result.desired, &snapshot.objects);
         let mut writes = Vec::new();
-        // Objects from the cache may be long outdated.
-        if snapshot.meta.sync_state == SyncState::Synced {
-            writes.extend(diff::status_writes(desired, objects));
-        }
         let since = std::mem::take(&mut self.history.services_unused_since);
         // During an uninstall, the pods outlive the owner Service. A Service written at that point would have no owner, and
         // would never be deleted.
@@ -150,6 +156,10 @@ impl StatusWriter {
                     writes.push(removal);
                 }
             }
+        }
+        // Objects from the cache may be long outdated.
+        if snapshot.meta.sync_state == SyncState::Synced {
+            writes.extend(diff::status_writes(desired, objects));
         }
         writes.retain(|write| self.history.allows(write, snapshot));
         let sent_events = &mut self.history.sent_events;

@@ -288,6 +288,41 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
 }
 
 #[tokio::test]
+async fn services_do_not_wait_for_pending_statuses() {
+    const ROUTES: usize = 600;
+    let server = Server::start().await;
+    for route in 0..ROUTES {
+        server.put_object(
+            "HTTPRoute",
+            "shop",
+            &format!("route-{route}"),
+            json!({"spec": {}}),
+        );
+    }
+    server.set_fault("HTTPRoute", Fault::SlowWrites(Duration::from_millis(300)));
+    let gateway = json!({"spec": {"ports": [{"port": 80}]}});
+    server.put_object("Gateway", "shop", "early", gateway.clone());
+    let _node = start_node(&server, "a").await;
+    let written = || route_status_authors(&server).len();
+
+    wait_until("the first Service exists", || {
+        weir_service_names(&server) == ["early"]
+    })
+    .await;
+    assert!(written() < ROUTES / 2, "the first Service waited");
+    wait_until("statuses are being written", || written() > 0).await;
+    server.put_object("Gateway", "shop", "late", gateway);
+    wait_until("the second Service exists", || {
+        weir_service_names(&server) == ["early", "late"]
+    })
+    .await;
+    assert!(written() < ROUTES / 2, "the second Service waited");
+
+    server.set_fault("HTTPRoute", None);
+    wait_until("all statuses are written", || written() == ROUTES).await;
+}
+
+#[tokio::test]
 async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     let server = Server::start().await;
     put_sample_objects(&server);
