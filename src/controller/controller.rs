@@ -23,7 +23,7 @@ use crate::reflector::{
     EVENT_QUEUE_CAPACITY, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState,
     WatchSource, Watcher, publisher,
 };
-use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory};
+use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory, WriteScope};
 
 /// The maximum time that shutdown waits for the Lease to be released.
 const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -221,14 +221,15 @@ impl Controller {
             owner_service_name: leader.map(|one| one.owner_service.clone()).unwrap_or_default(),
             labels: leader.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
-        let writer = StatusWriter {
+        let writer = |scope| StatusWriter {
+            scope,
             api: self.api.clone(),
-            ownership,
+            ownership: ownership.clone(),
             timing,
             metrics: Arc::clone(&self.metrics),
-            snapshots,
-            reconcile_results,
-            lease_until,
+            snapshots: snapshots.clone(),
+            reconcile_results: reconcile_results.clone(),
+            lease_until: lease_until.clone(),
             history: WriteHistory::default(),
             reporting_instance: leader.map(|one| one.identity.clone()).unwrap_or_default(),
         };
@@ -241,7 +242,8 @@ impl Controller {
             () = reconciling => {}
             () = caching => {}
             () = electing => {}
-            () = writer.run() => {}
+            () = writer(WriteScope::Services).run() => {}
+            () = writer(WriteScope::StatusesAndEvents).run() => {}
         }
         if let Some(lease) = &mut lease
             && timeout(LEASE_RELEASE_TIMEOUT, lease.release()).await.is_err()

@@ -17,14 +17,6 @@ pub(crate) struct ReconcileResult {
     pub(crate) is_from_current_objects: bool,
 }
 
-impl ReconcileResult {
-    /// Returns the desired Services, unless the objects behind them may be outdated.
-    pub(crate) fn services(&self) -> Option<&[serde_json::Value]> {
-        self.is_from_current_objects
-            .then_some(&self.desired.gateway_services)
-    }
-}
-
 /// The callback that translates all objects into the desired statuses, Events and Services.
 pub(crate) type TranslateFn = Arc<dyn Fn(Objects) -> Translation + Send + Sync>;
 

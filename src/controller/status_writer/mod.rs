@@ -7,4 +7,4 @@ mod diff;
 mod writer;
 
 pub(crate) use diff::ServiceOwnership;
-pub(crate) use writer::{StatusWriter, WriteHistory};
+pub(crate) use writer::{StatusWriter, WriteHistory, WriteScope};

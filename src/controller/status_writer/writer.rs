@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, StreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use http::Request;
 use http::header::CONTENT_TYPE;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
@@ -15,7 +15,7 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
-use weir_kubernetes::{Event, Kind, Manifest, Name};
+use weir_kubernetes::{Event, Kind, Manifest, Name, Translation};
 use weir_telemetry::log::{error, info, warn};
 
 use super::diff::{self, ServiceOwnership, Write};
@@ -27,7 +27,7 @@ use crate::options::Timing;
 use crate::reconciler::ReconcileResult;
 use crate::reflector::{Snapshot, SyncState, checksum_of};
 
-/// The number of concurrent writes. Thousands of statuses then take seconds, with little load on the API server.
+/// The number of concurrent writes of a writer. Thousands of statuses then take seconds, with little load on the API server.
 const CONCURRENT_WRITES: usize = 4;
 
 /// The maximum lengths of an Event's message and reporting instance (`events.k8s.io/v1`).
@@ -43,8 +43,16 @@ const EVENT_TTL: Duration = Duration::from_secs(55 * 60);
 /// The field manager name for server-side apply.
 const FIELD_MANAGER: &str = "weir";
 
-/// Writes the desired statuses, Events and Services to the API server.
+/// What a writer writes. Traffic depends on Services, so they have their own writer and never wait for thousands of statuses.
+#[derive(Clone, Copy)]
+pub(crate) enum WriteScope {
+    Services,
+    StatusesAndEvents,
+}
+
+/// Writes the desired objects of its scope to the API server.
 pub(crate) struct StatusWriter {
+    pub(crate) scope: WriteScope,
     pub(crate) api: ApiClient,
     pub(crate) ownership: ServiceOwnership,
     pub(crate) timing: Timing,
@@ -104,24 +112,20 @@ impl StatusWriter {
     }
 
     /// Sends all pending writes. Returns `false` if any failed with a transient error.
-    ///
-    /// Returns early if a newer result needs other Services, so that they do not wait for thousands of statuses. That result
-    /// triggers the next call, which sends the rest.
     async fn write_all(&mut self) -> bool {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
         let result = self.reconcile_results.borrow_and_update().clone();
-        let writes = self.pending_writes(&snapshot, &result, now());
-        let mut results = self.reconcile_results.clone();
-        let services_changed = results
-            .wait_for(|newer| newer.services() != result.services())
-            .map(drop);
+        let writes = match self.scope {
+            WriteScope::Services => self.pending_services(&snapshot, &result, now()),
+            WriteScope::StatusesAndEvents => {
+                self.pending_statuses_and_events(&snapshot, &result.desired, now())
+            }
+        };
         let this = &*self;
-        let attempts = stream::iter(writes)
-            .take_until(services_changed)
-            .map(|write| async {
-                let outcome = this.write(&write).await;
-                (write, outcome)
-            });
+        let attempts = stream::iter(writes).map(|write| async {
+            let outcome = this.write(&write).await;
+            (write, outcome)
+        });
         let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
@@ -130,8 +134,12 @@ impl StatusWriter {
         is_done
     }
 
-    /// Lists Services first, because traffic depends on them.
-    fn pending_writes(&mut self, snapshot: &Snapshot, result: &ReconcileResult, now: Instant) -> Vec<Write> {
+    fn pending_services(
+        &mut self,
+        snapshot: &Snapshot,
+        result: &ReconcileResult,
+        now: Instant,
+    ) -> Vec<Write> {
         let (desired, objects) = (&*result.desired, &snapshot.objects);
         let mut writes = Vec::new();
         let since = std::mem::take(&mut self.history.services_unused_since);
@@ -157,14 +165,23 @@ impl StatusWriter {
                 }
             }
         }
-        // Objects from the cache may be long outdated.
-        if snapshot.meta.sync_state == SyncState::Synced {
-            writes.extend(diff::status_writes(desired, objects));
-        }
         writes.retain(|write| self.history.allows(write, snapshot));
+        writes
+    }
+
+    fn pending_statuses_and_events(
+        &mut self,
+        snapshot: &Snapshot,
+        desired: &Translation,
+        now: Instant,
+    ) -> Vec<Write> {
+        let mut writes = Vec::new();
         let sent_events = &mut self.history.sent_events;
         sent_events.retain(|_, since| now.duration_since(*since) < EVENT_TTL);
+        // Objects from the cache may be long outdated.
         if snapshot.meta.sync_state == SyncState::Synced {
+            writes.extend(diff::status_writes(desired, &snapshot.objects));
+            writes.retain(|write| self.history.allows(write, snapshot));
             let is_new = |event: &&Event| !self.history.sent_events.contains_key(&event_name(event));
             writes.extend(desired.events.iter().filter(is_new).cloned().map(Write::Event));
         }

@@ -317,9 +317,35 @@ async fn services_do_not_wait_for_pending_statuses() {
     })
     .await;
     assert!(written() < ROUTES / 2, "the second Service waited");
+    server.delete("Service", &ApiName::new("weir", "early"));
+    wait_until("the deleted Service is restored", || {
+        weir_service_names(&server) == ["early", "late"]
+    })
+    .await;
+    assert!(written() < ROUTES / 2, "the deleted Service waited");
 
     server.set_fault("HTTPRoute", None);
     wait_until("all statuses are written", || written() == ROUTES).await;
+}
+
+#[tokio::test]
+async fn statuses_do_not_wait_for_services_that_time_out() {
+    const GATEWAYS: usize = 200;
+    let server = Server::start().await;
+    put_sample_objects(&server);
+    for gateway in 0..GATEWAYS {
+        server.put_object("Gateway", "shop", &format!("web-{gateway}"), json!({"spec": {}}));
+    }
+    server.set_fault("Service", Fault::SlowWrites(WAIT_TIMEOUT));
+    let _node = start_node(&server, "a").await;
+    let attempts = || write_calls(&server, "services").len();
+    wait_until("Services are being written", || attempts() > 0).await;
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    wait_until("the status is written", || {
+        route_status_authors(&server).len() == 2
+    })
+    .await;
+    assert!(attempts() < GATEWAYS / 2, "the status waited");
 }
 
 #[tokio::test]
