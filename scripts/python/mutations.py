@@ -203,7 +203,7 @@ MUTATIONS = [
         "one-cluster-size",
         "lease/mod.rs",
         "self.peers.cluster_size_range = (smallest.max(2), largest);",
-        "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $",
+        "let (smallest, largest) = if ON { [self.peers.node_count(); 2].into() } else { (smallest, largest) }; $",
         "tests::bursts::nodes_that_learn",
     ),
     Mutation(
@@ -276,11 +276,13 @@ def build(work: Path) -> str:
         apply(mutation, work / "src/core")
     with (work / "src/core/lib.rs").open("a") as lib:
         lib.write(SWITCH)
-    # Another profile keeps these artifacts apart from those of the real code, whose dependencies they share.
-    profile = [f"--config=profile.test.package.weir-core.{key}=false" for key in ("debug", "incremental")]
+    # A feature of its own keeps these artifacts apart from those of the real code, whose dependencies they share.
+    manifest = work / "src/core/Cargo.toml"
+    manifest.write_text(manifest.read_text().replace("[features]\n", "[features]\nmutated = []\n"))
     target = Path(os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
     command = ["cargo", "test", "--package=weir-sim", "--lib", "--no-run", "--message-format=json-render-diagnostics"]
-    built = subprocess.run([*command, f"--target-dir={target}", *profile], cwd=work, check=True, stdout=subprocess.PIPE)
+    command += [f"--target-dir={target}", "--features=weir-core/mutated"]
+    built = subprocess.run(command, cwd=work, check=True, stdout=subprocess.PIPE)
     executables = (json.loads(line).get("executable") for line in built.stdout.splitlines())
     return str(next(filter(None, executables)))
 
