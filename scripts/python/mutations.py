@@ -25,6 +25,7 @@ FAULTY_NODE = "differential::a_slow_stalled"
 PARTITION = "differential::each_side"
 FULL_TABLE = "differential::a_full_table"
 STARVED = "differential::a_starved_node"
+THROTTLED = "directed::a_throttled_arbiter"
 
 
 @dataclass(frozen=True)
@@ -191,7 +192,7 @@ MUTATIONS = [
         "tests::pools::a_node_that_returns",
     ),
     # Faults and their reports.
-    skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", FAULTY_NODE),
+    skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", THROTTLED),
     Mutation(
         "no-rejoin",
         "lease/handover.rs",
@@ -244,7 +245,7 @@ MUTATIONS = [
         FAULTY_NODE,
     ),
     skip("leases-survive-stalls", "lease/handover.rs", "drop_leases", "", FAULTY_NODE),
-    skip("no-lag", "lease/peers/stall.rs", "mark_lagging", "", FAULTY_NODE),
+    skip("no-lag", "lease/peers/stall.rs", "mark_lagging", "", THROTTLED),
     Mutation("leaving-is-silent", "lease/handover.rs", "if self.peers.is_leaving", "$ && !ON", NO_FAULT),
     skip("takeovers-unreported", "lease/health.rs", "record_arbiter_takeover", "", PARTITION),
     skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),

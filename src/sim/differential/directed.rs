@@ -77,6 +77,27 @@ fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
 }
 
 #[test]
+fn a_throttled_arbiter_without_a_backlog_stops_delaying_other_nodes() {
+    let mut scenario = Scenario::three_nodes(Situation::SlowCluster, &[0], LimitType::Fixed, 12);
+    // With this seed, the throttled node is fast enough to empty its socket.
+    scenario.seed = 0;
+    for client in 0..20 {
+        scenario.add_burst(client.into(), 2, SITUATION_STARTS_AT + client * 230 * MS);
+        // Half of the burst needs the arbiter, but no recall.
+        scenario.arrivals.truncate(scenario.arrivals.len() - 6);
+    }
+    for reply in simulate(&scenario).replies {
+        assert_eq!(reply.kind, ReplyKind::Admitted);
+        if reply.request.at > SITUATION_STARTS_AT + 2 * SECOND {
+            assert!(
+                reply.at <= reply.request.at + 3 * scenario.round_trip,
+                "{reply:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn the_slots_of_a_crashed_node_cause_no_ban() {
     for (crashed, other) in [(0, 1), (0, 2), (2, 0), (2, 1)] {
         let mut scenario = Scenario::three_nodes(Situation::Crash, &[crashed], LimitType::Concurrency, 5);

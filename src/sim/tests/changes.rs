@@ -190,6 +190,26 @@ fn a_client_limit_on_a_single_node_keeps_the_spent_tokens_of_a_lost_pool() {
 }
 
 #[test]
+fn a_client_limit_on_a_single_node_refills_a_lost_pool_at_its_own_rate() {
+    for (rule, own, refilled) in [(10, 1_800, 5), (1_800, 10, 2)] {
+        let mut cluster = Cluster::new((1, 1), &[&format!("{rule}/hour burst 20")]);
+        let rng = &mut SmallRng::seed_from_u64(1);
+        assert_eq!(send_and_count_admitted(&mut cluster, rng, 0, 8), 8);
+        // These keys evict the client's pool.
+        (1..3_500).for_each(|other| _ = send_and_count_admitted(&mut cluster, rng, 64 * other, 1));
+        cluster.run_for(5 * SECOND);
+        let until = cluster.wall_time().plus(600 * SECOND);
+        set_client_limit(&mut cluster, 0, 0, &format!("{own}/hour burst 20"), until);
+        cluster.run_for(11 * SECOND);
+        assert_eq!(
+            send_and_count_admitted(&mut cluster, rng, 0, 30),
+            12 + refilled,
+            "{own}/hour"
+        );
+    }
+}
+
+#[test]
 fn an_idle_client_causes_no_recalls_after_its_burst_has_shrunk() {
     let recalls = |cluster: &Cluster| {
         let arbiter = &cluster.world.nodes[0];
