@@ -199,7 +199,7 @@ fn a_client_limit_on_a_single_node_refills_a_lost_pool_at_its_own_rate() {
         (1..3_500).for_each(|other| _ = send_and_count_admitted(&mut cluster, rng, 64 * other, 1));
         cluster.run_for(5 * SECOND);
         let until = cluster.wall_time().plus(600 * SECOND);
-        set_client_limit(&mut cluster, 0, 0, &format!("{own}/hour burst 20"), until);
+        set_client_limit(&cluster, 0, 0, &format!("{own}/hour burst 20"), until);
         cluster.run_for(11 * SECOND);
         assert_eq!(
             send_and_count_admitted(&mut cluster, rng, 0, 30),
