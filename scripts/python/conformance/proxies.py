@@ -29,6 +29,7 @@ T = TypeVar("T")
 LIMIT = 5
 LIMITED = [200] * LIMIT + [429] * LIMIT
 BURST = 30
+LARGE = 3_000_000
 # Each client has its own source address, and so its own limit.
 CLIENTS = (f"127.0.1.{number}" for number in itertools.count(1))
 RATE_LIMIT_HEADERS = ("RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset")
@@ -60,7 +61,7 @@ SURROUNDINGS = {
 
 
 class App(ThreadingHTTPServer):
-    """Records the body of each request, and echoes it. Requests for `/hold` wait until `released` is set."""
+    """Records the body of each request. Requests for `/hold` wait until `released` is set."""
 
     request_queue_size = 128
 
@@ -93,9 +94,11 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("X-Arrival", str(len(self.server.arrived)))
         consumers = [value for name, value in self.headers.items() if re.fullmatch("(?i)x.consumer.username", name)]
         self.send_header("X-Seen-Consumer", ",".join(consumers))
-        self.send_header("Content-Length", str(len(body)))
+        # Even without Weir, Traefik and Caddy sometimes truncate a response body that closely follows a request body.
+        length = LARGE if self.path == "/download" else 0
+        self.send_header("Content-Length", str(length))
         self.end_headers()
-        self.wfile.write(body)
+        self.wfile.write(b"x" * length)
 
     do_POST = do_GET
 
@@ -277,8 +280,11 @@ def with_cache(report: Report, front: Front) -> None:
 def uploads_and_redirects(report: Report, front: Front, app: App) -> None:
     address = front.addresses[0]
     client = next(CLIENTS)
-    upload = send(address, client, "/upload", {}, "x" * 3_000_000)
-    report.equal(f"{front.name}: a large upload arrives", (upload.status, len(app.arrived.pop())), (200, 3_000_000))
+    upload = send(address, client, "/upload", {}, "x" * LARGE)
+    report.equal(f"{front.name}: a large upload arrives", (upload.status, len(app.arrived.pop())), (200, LARGE))
+    # `send` raises an exception if the body is shorter than its header states.
+    download = send(address, client, "/download", {}).headers
+    report.equal(f"{front.name}: a large download arrives", download["Content-Length"], str(LARGE))
     report.equal(f"{front.name}: the application redirects", post(address, client, "/moved").status, 302)
     if front.name.startswith("nginx"):
         remaining = post(address, next(CLIENTS), "/spa").headers["RateLimit-Remaining"]
