@@ -2,9 +2,12 @@
 //!
 //! - `diff`: computes the pending writes.
 //! - `writer`: sends them.
+//! - `history`: records their results.
 
 mod diff;
+mod history;
 mod writer;
 
 pub(crate) use diff::ServiceOwnership;
-pub(crate) use writer::{StatusWriter, WriteHistory, WriteScope};
+pub(crate) use history::WriteHistory;
+pub(crate) use writer::{StatusWriter, WriteScope};

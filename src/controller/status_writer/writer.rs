@@ -2,7 +2,6 @@
 //!
 //! A full comparison once a minute repairs anything that a failure or another writer has changed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,17 +14,18 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
-use weir_kubernetes::{Event, Kind, Manifest, Name, Translation};
-use weir_telemetry::log::{error, info, warn};
+use weir_kubernetes::{Event, Kind, Manifest, Translation};
+use weir_telemetry::log::warn;
 
 use super::diff::{self, ServiceOwnership, Write};
+use super::history::{WriteHistory, event_name};
 use crate::client::{ApiClient, Backoff, ErrorKind, RequestError, api_version, requests};
 use crate::clock::{now, timestamp};
 use crate::leader_election::LeaderDeadline;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 use crate::reconciler::ReconcileResult;
-use crate::reflector::{Snapshot, SyncState, checksum_of};
+use crate::reflector::{Snapshot, SyncState};
 
 /// The number of concurrent writes of a writer. Thousands of statuses then take seconds, with little load on the API server.
 const CONCURRENT_WRITES: usize = 4;
@@ -33,9 +33,6 @@ const CONCURRENT_WRITES: usize = 4;
 /// The maximum lengths of an Event's message and reporting instance (`events.k8s.io/v1`).
 const EVENT_NOTE_CHARS_MAX: usize = 1_000;
 const REPORTING_INSTANCE_CHARS_MAX: usize = 128;
-
-/// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
-const WRITES_PER_OBJECT_MAX: u32 = 30;
 
 /// The time for which an Event is not repeated. The API server deletes Events after an hour.
 const EVENT_TTL: Duration = Duration::from_secs(55 * 60);
@@ -63,22 +60,6 @@ pub(crate) struct StatusWriter {
     pub(crate) history: WriteHistory,
     /// The name of this node in the `reportingInstance` of Events.
     pub(crate) reporting_instance: String,
-}
-
-/// This node's recent writes and errors, kept to avoid repeating them.
-#[derive(Default)]
-pub(crate) struct WriteHistory {
-    /// For each object, the number of writes since the last resync, and the resource version that the last write was based on.
-    /// If the store still has that version, the watch has not yet delivered the result of the write.
-    writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
-    /// The time since which each Service has been unused.
-    services_unused_since: BTreeMap<Name, Instant>,
-    /// Whether this node has ever seen the owner Service, which owns the Services that Weir creates.
-    has_seen_owner_service: bool,
-    /// The time at which each Event was sent, by Event name.
-    sent_events: BTreeMap<String, Instant>,
-    /// The errors that were logged and have not cleared since.
-    logged_errors: BTreeSet<(Kind, ErrorKind)>,
 }
 
 impl StatusWriter {
@@ -129,7 +110,7 @@ impl StatusWriter {
         let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
-            is_done &= self.record_write_result(&write, outcome);
+            is_done &= self.history.record_write_result(&write, outcome, &self.metrics);
         }
         is_done
     }
@@ -207,112 +188,6 @@ impl StatusWriter {
         let limit = self.timing.lease_duration / 4;
         let response = timeout(limit, response).await;
         Some(response.unwrap_or(Err(RequestError::Timeout(limit))).map(drop))
-    }
-
-    fn record_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
-        if let Err(failure) = outcome {
-            let error = failure.kind();
-            if error.is_transient() {
-                return false;
-            }
-            // Another node has created the Event, or its object is gone.
-            let is_settled = matches!(error, ErrorKind::Conflict | ErrorKind::NotFound);
-            if !is_settled && self.history.logged_errors.insert((event.kind, error)) {
-                warn!(
-                    %failure,
-                    message = event.message,
-                    "failed to create an Event; check that the service account has the RBAC verb `create` on `events` in events.k8s.io"
-                );
-            }
-        }
-        self.history.sent_events.insert(event_name(event), now());
-        true
-    }
-
-    /// Records the result of a write. Returns `false` if it failed with a transient error.
-    fn record_write_result(&mut self, write: &Write, outcome: Option<Result<(), RequestError>>) -> bool {
-        let (kind, name) = write.target();
-        let Some(outcome) = outcome else { return true };
-        if let Write::Event(event) = write {
-            return self.record_event_result(event, outcome);
-        }
-        let Err(failure) = outcome else {
-            match write {
-                Write::Status(_) => self.metrics.record_status_write(),
-                Write::ApplyService { .. } => info!(service = %name, "applied Gateway Service"),
-                Write::Event(_) => {}
-                Write::DeleteService { .. } => info!(service = %name, "deleted unused Gateway Service"),
-            }
-            if kind == Kind::Service {
-                self.metrics.record_service_write();
-            }
-            self.history.logged_errors.retain(|(other, _)| *other != kind);
-            self.history.record(write);
-            return true;
-        };
-        let error = failure.kind();
-        self.metrics.record_error(kind.resource().plural, error);
-        // The object was changed or deleted. The watch reports either, which triggers a new translation.
-        if matches!(error, ErrorKind::Conflict | ErrorKind::NotFound) {
-            self.history.record(write);
-            return true;
-        }
-        if self.history.logged_errors.insert((kind, error)) {
-            let objects = kind.resource().plural;
-            if error == ErrorKind::Forbidden {
-                error!(
-                    objects,
-                    %name,
-                    %failure,
-                    "updating resources is forbidden; grant the service account the RBAC verb `patch` on their `status`, and `create`, `patch` and `delete` on Services in its own namespace"
-                );
-            } else {
-                warn!(objects, %name, %failure, "failed to update resource");
-            }
-        }
-        if error.is_transient() {
-            return false;
-        }
-        self.history.record(write);
-        true
-    }
-}
-
-/// Returns a name derived from the Event's content, so that it is created only once, whichever node sends it.
-fn event_name(event: &Event) -> String {
-    let kind = event.kind.resource().kind;
-    let content = format!("{} {kind} {} {}", event.uid, event.reason, event.message);
-    let checksum = checksum_of(content.as_bytes());
-    let alphanumerics = checksum.chars().filter(char::is_ascii_alphanumeric);
-    let hash: String = alphanumerics.take(16).collect();
-    let prefix: String = event.name.name.chars().take(200).collect();
-    format!("{prefix}.{}", hash.to_ascii_lowercase())
-}
-
-impl WriteHistory {
-    fn record(&mut self, write: &Write) {
-        let (kind, name) = write.target();
-        let (count, version) = self.writes_by_object.entry((kind, name.clone())).or_default();
-        *count += 1;
-        *version = write.base_version().map(str::to_owned);
-    }
-
-    /// Returns whether `write` may be sent. Returns `false` while the watch has not delivered the result of the previous write,
-    /// or while another controller keeps overwriting the object.
-    fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
-        let (kind, name) = write.target();
-        let Some((count, version)) = self.writes_by_object.get_mut(&(kind, name.clone())) else {
-            return true;
-        };
-        if version.as_deref() == snapshot.objects.get(kind, name).and_then(Manifest::version) {
-            return false;
-        }
-        if *count == WRITES_PER_OBJECT_MAX {
-            *count += 1;
-            let objects = kind.resource().plural;
-            warn!(objects, %name, "another controller keeps overwriting this resource; limiting updates to one per minute");
-        }
-        *count < WRITES_PER_OBJECT_MAX
     }
 }
 

@@ -1,0 +1,143 @@
+//! Records the results of writes, and decides which writes may be repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::time::Instant;
+use weir_kubernetes::{Event, Kind, Manifest, Name};
+use weir_telemetry::log::{error, info, warn};
+
+use super::diff::Write;
+use crate::client::{ErrorKind, RequestError};
+use crate::clock::now;
+use crate::metrics::ApiserverMetrics;
+use crate::reflector::{Snapshot, checksum_of};
+
+/// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
+const WRITES_PER_OBJECT_MAX: u32 = 30;
+
+/// This node's recent writes and errors, kept to avoid repeating them.
+#[derive(Default)]
+pub(crate) struct WriteHistory {
+    /// For each object, the number of writes since the last resync, and the resource version that the last write was based on.
+    /// If the store still has that version, the watch has not yet delivered the result of the write.
+    pub(super) writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
+    /// The time since which each Service has been unused.
+    pub(super) services_unused_since: BTreeMap<Name, Instant>,
+    /// Whether this node has ever seen the owner Service, which owns the Services that Weir creates.
+    pub(super) has_seen_owner_service: bool,
+    /// The time at which each Event was sent, by Event name.
+    pub(super) sent_events: BTreeMap<String, Instant>,
+    /// The errors that were logged and have not cleared since.
+    pub(super) logged_errors: BTreeSet<(Kind, ErrorKind)>,
+}
+
+impl WriteHistory {
+    fn record_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
+        if let Err(failure) = outcome {
+            let error = failure.kind();
+            if error.is_transient() {
+                return false;
+            }
+            // Another node has created the Event, or its object is gone.
+            let is_settled = matches!(error, ErrorKind::Conflict | ErrorKind::NotFound);
+            if !is_settled && self.logged_errors.insert((event.kind, error)) {
+                warn!(
+                    %failure,
+                    message = event.message,
+                    "failed to create an Event; check that the service account has the RBAC verb `create` on `events` in events.k8s.io"
+                );
+            }
+        }
+        self.sent_events.insert(event_name(event), now());
+        true
+    }
+
+    /// Records the result of a write. Returns `false` if it failed with a transient error.
+    pub(super) fn record_write_result(
+        &mut self,
+        write: &Write,
+        outcome: Option<Result<(), RequestError>>,
+        metrics: &ApiserverMetrics,
+    ) -> bool {
+        let (kind, name) = write.target();
+        let Some(outcome) = outcome else { return true };
+        if let Write::Event(event) = write {
+            return self.record_event_result(event, outcome);
+        }
+        let Err(failure) = outcome else {
+            match write {
+                Write::Status(_) => metrics.record_status_write(),
+                Write::ApplyService { .. } => info!(service = %name, "applied Gateway Service"),
+                Write::Event(_) => {}
+                Write::DeleteService { .. } => info!(service = %name, "deleted unused Gateway Service"),
+            }
+            if kind == Kind::Service {
+                metrics.record_service_write();
+            }
+            self.logged_errors.retain(|(other, _)| *other != kind);
+            self.record(write);
+            return true;
+        };
+        let error = failure.kind();
+        metrics.record_error(kind.resource().plural, error);
+        // The object was changed or deleted. The watch reports either, which triggers a new translation.
+        if matches!(error, ErrorKind::Conflict | ErrorKind::NotFound) {
+            self.record(write);
+            return true;
+        }
+        if self.logged_errors.insert((kind, error)) {
+            let objects = kind.resource().plural;
+            if error == ErrorKind::Forbidden {
+                error!(
+                    objects,
+                    %name,
+                    %failure,
+                    "updating resources is forbidden; grant the service account the RBAC verb `patch` on their `status`, and `create`, `patch` and `delete` on Services in its own namespace"
+                );
+            } else {
+                warn!(objects, %name, %failure, "failed to update resource");
+            }
+        }
+        if error.is_transient() {
+            return false;
+        }
+        self.record(write);
+        true
+    }
+
+    fn record(&mut self, write: &Write) {
+        let (kind, name) = write.target();
+        let (count, version) = self.writes_by_object.entry((kind, name.clone())).or_default();
+        *count += 1;
+        *version = write.base_version().map(str::to_owned);
+    }
+
+    /// Returns whether `write` may be sent. Returns `false` while the watch has not delivered the result of the previous write,
+    /// or while another controller keeps overwriting the object.
+    pub(super) fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
+        let (kind, name) = write.target();
+        let Some((count, version)) = self.writes_by_object.get_mut(&(kind, name.clone())) else {
+            return true;
+        };
+        if version.as_deref() == snapshot.objects.get(kind, name).and_then(Manifest::version) {
+            return false;
+        }
+        if *count == WRITES_PER_OBJECT_MAX {
+            *count += 1;
+            let objects = kind.resource().plural;
+            warn!(objects, %name, "another controller keeps overwriting this resource; limiting updates to one per minute");
+        }
+        *count < WRITES_PER_OBJECT_MAX
+    }
+}
+
+/// Returns a name derived from the Event's content, so that it is created only once, whichever node sends it.
+pub(super) fn event_name(event: &Event) -> String {
+    let kind = event.kind.resource().kind;
+    let content = format!("{} {kind} {} {}", event.uid, event.reason, event.message);
+    let checksum = checksum_of(content.as_bytes());
+    let alphanumerics = checksum.chars().filter(char::is_ascii_alphanumeric);
+    let hash: String = alphanumerics.take(16).collect();
+    let prefix: String = event.name.name.chars().take(200).collect();
+    format!("{prefix}.{}", hash.to_ascii_lowercase())
+}
