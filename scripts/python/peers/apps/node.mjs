@@ -98,6 +98,8 @@ const paths = {
 };
 
 async function handle(request, response) {
+  // `server.close` closes only idle connections. A busy one would keep the process alive for as long as it is reused.
+  if (!server.listening) response.setHeader('Connection', 'close');
   const [, name, rest] = request.url.split('?')[0].split('/');
   const answer = paths[name];
   if (!answer) return response.writeHead(404).end();
