@@ -212,9 +212,12 @@ impl Controller {
                     () = lease.campaign() => {}
                     () = self.release_lease_signal.notified() => {}
                 }
-                lease.release().await;
+                if timeout(LEASE_RELEASE_TIMEOUT, lease.release()).await.is_err() {
+                    warn!(
+                        "timed out releasing the leader election Lease; another node takes over when it expires"
+                    );
+                }
             }
-            std::future::pending::<()>().await;
         };
         let ownership = ServiceOwnership {
             namespace: namespace.clone(),
@@ -233,22 +236,21 @@ impl Controller {
             history: WriteHistory::default(),
             reporting_instance: leader.map(|one| one.identity.clone()).unwrap_or_default(),
         };
-        // None of these tasks ends on its own.
-        tokio::select! {
-            _ = stopped => {}
-            _ = watching => {}
-            () = fetcher.run(fetch_queue) => {}
-            () = publishing => {}
-            () = reconciling => {}
-            () = caching => {}
-            () = electing => {}
-            () = writer(WriteScope::Services).run() => {}
-            () = writer(WriteScope::StatusesAndEvents).run() => {}
-        }
-        if let Some(lease) = &mut lease
-            && timeout(LEASE_RELEASE_TIMEOUT, lease.release()).await.is_err()
-        {
-            warn!("timed out releasing the leader election Lease; another node takes over when it expires");
-        }
+        let working = async {
+            // None of these tasks ends on its own.
+            tokio::select! {
+                _ = stopped => {}
+                _ = watching => {}
+                () = fetcher.run(fetch_queue) => {}
+                () = publishing => {}
+                () = reconciling => {}
+                () = caching => {}
+                () = writer(WriteScope::Services).run() => {}
+                () = writer(WriteScope::StatusesAndEvents).run() => {}
+            }
+            self.release_lease_signal.notify_one();
+        };
+        // A stop does not cancel a release that has started.
+        tokio::join!(electing, working);
     }
 }

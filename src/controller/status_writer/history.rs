@@ -12,15 +12,26 @@ use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::reflector::{Snapshot, checksum_of};
 
-/// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
+/// The maximum number of writes to one object between two resyncs. It bounds a conflict with another controller.
 const WRITES_PER_OBJECT_MAX: u32 = 30;
+
+/// The target of a write, and the resource version that it is based on.
+type WriteKey = (Kind, Name, Option<String>);
+
+fn write_key(write: &Write) -> WriteKey {
+    let (kind, name) = write.target();
+    (kind, name.clone(), write.base_version().map(str::to_owned))
+}
 
 /// This node's recent writes and errors, kept to avoid repeating them.
 #[derive(Default)]
 pub(crate) struct WriteHistory {
-    /// For each object, the number of writes since the last resync, and the resource version that the last write was based on.
-    /// If the store still has that version, the watch has not yet delivered the result of the write.
-    pub(super) writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
+    /// The number of writes to each object since the last resync.
+    writes_by_object: BTreeMap<(Kind, Name), u32>,
+    /// The completed writes whose result the watch has not delivered.
+    unobserved_writes: BTreeSet<WriteKey>,
+    /// The writes that failed with a transient error, and wait for their retry.
+    pub(super) failed_writes: BTreeSet<WriteKey>,
     /// The time since which each Service has been unused.
     pub(super) services_unused_since: BTreeMap<Name, Instant>,
     /// Whether this node has ever seen the owner Service, which owns the Services that Weir creates.
@@ -32,11 +43,11 @@ pub(crate) struct WriteHistory {
 }
 
 impl WriteHistory {
-    fn record_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
+    fn record_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) {
         if let Err(failure) = outcome {
             let error = failure.kind();
             if error.is_transient() {
-                return false;
+                return;
             }
             // Another node has created the Event, or its object is gone.
             let is_settled = matches!(error, ErrorKind::Conflict | ErrorKind::NotFound);
@@ -49,18 +60,23 @@ impl WriteHistory {
             }
         }
         self.sent_events.insert(event_name(event), now());
-        true
     }
 
-    /// Records the result of a write. Returns `false` if it failed with a transient error.
+    /// Records the result of a write.
     pub(super) fn record_write_result(
         &mut self,
         write: &Write,
         outcome: Option<Result<(), RequestError>>,
         metrics: &ApiserverMetrics,
-    ) -> bool {
+    ) {
         let (kind, name) = write.target();
-        let Some(outcome) = outcome else { return true };
+        let Some(outcome) = outcome else { return };
+        if outcome
+            .as_ref()
+            .is_err_and(|failure| failure.kind().is_transient())
+        {
+            self.failed_writes.insert(write_key(write));
+        }
         if let Write::Event(event) = write {
             return self.record_event_result(event, outcome);
         }
@@ -76,14 +92,14 @@ impl WriteHistory {
             }
             self.logged_errors.retain(|(other, _)| *other != kind);
             self.record(write);
-            return true;
+            return;
         };
         let error = failure.kind();
         metrics.record_error(kind.resource().plural, error);
         // The object was changed or deleted. The watch reports either, which triggers a new translation.
         if matches!(error, ErrorKind::Conflict | ErrorKind::NotFound) {
             self.record(write);
-            return true;
+            return;
         }
         if self.logged_errors.insert((kind, error)) {
             let objects = kind.resource().plural;
@@ -92,40 +108,55 @@ impl WriteHistory {
                     objects,
                     %name,
                     %failure,
-                    "updating resources is forbidden; grant the service account the RBAC verb `patch` on their `status`, and `create`, `patch` and `delete` on Services in its own namespace"
+                    "updating resources is forbidden; unless the failure names a quota or an admission policy, grant the service account the RBAC verb `patch` on their `status`, and `create`, `patch` and `delete` on Services in its own namespace"
                 );
             } else {
                 warn!(objects, %name, %failure, "failed to update resource");
             }
         }
-        if error.is_transient() {
-            return false;
+        if !error.is_transient() {
+            self.record(write);
         }
-        self.record(write);
-        true
     }
 
     fn record(&mut self, write: &Write) {
         let (kind, name) = write.target();
-        let (count, version) = self.writes_by_object.entry((kind, name.clone())).or_default();
-        *count += 1;
-        *version = write.base_version().map(str::to_owned);
+        *self.writes_by_object.entry((kind, name.clone())).or_default() += 1;
+        self.unobserved_writes.insert(write_key(write));
     }
 
-    /// Returns whether `write` may be sent. Returns `false` while the watch has not delivered the result of the previous write,
-    /// or while another controller keeps overwriting the object.
-    pub(super) fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
-        let (kind, name) = write.target();
-        let Some((count, version)) = self.writes_by_object.get_mut(&(kind, name.clone())) else {
-            return true;
-        };
-        if version.as_deref() == snapshot.objects.get(kind, name).and_then(Manifest::version) {
+    /// Forgets the writes whose object has changed. A Service that is missing after that was deleted, and is created again.
+    pub(super) fn observe(&mut self, snapshot: &Snapshot) {
+        self.unobserved_writes.retain(|(kind, name, base_version)| {
+            snapshot.objects.get(*kind, name).and_then(Manifest::version) == base_version.as_deref()
+        });
+    }
+
+    /// Allows all completed writes to be repeated.
+    pub(super) fn resync(&mut self) {
+        self.writes_by_object.clear();
+        self.unobserved_writes.clear();
+    }
+
+    /// Returns whether `write` may be sent. Returns `false` while it waits for a retry or for the result of the previous write,
+    /// or if its object was written too often.
+    pub(super) fn allows(&mut self, write: &Write) -> bool {
+        let key = write_key(write);
+        if self.failed_writes.contains(&key) || self.unobserved_writes.contains(&key) {
             return false;
         }
+        // An Event does not change its object.
+        if matches!(write, Write::Event(_)) {
+            return true;
+        }
+        let (kind, name) = write.target();
+        let Some(count) = self.writes_by_object.get_mut(&(kind, name.clone())) else {
+            return true;
+        };
         if *count == WRITES_PER_OBJECT_MAX {
             *count += 1;
             let objects = kind.resource().plural;
-            warn!(objects, %name, "another controller keeps overwriting this resource; limiting updates to one per minute");
+            warn!(objects, %name, "this resource needs very frequent updates; pausing them for up to a minute. If this persists, check whether another controller overwrites it");
         }
         *count < WRITES_PER_OBJECT_MAX
     }

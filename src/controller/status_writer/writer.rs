@@ -13,7 +13,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 use weir_kubernetes::{Event, Kind, Manifest, Translation};
 use weir_telemetry::log::warn;
 
@@ -69,50 +69,58 @@ impl StatusWriter {
         let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_delay_max);
         let mut resync = interval(self.timing.resync_interval);
         resync.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut retry_at = None;
         loop {
             let owner = self.ownership.owner_references(&self.snapshots.borrow().objects);
             self.history.has_seen_owner_service |= owner.is_some();
             let has_lease = self.has_lease();
-            let retry = if has_lease && !self.write_all().await {
-                Some(backoff.next_delay(&mut rng))
-            } else {
+            if has_lease {
+                self.write_all().await;
+            }
+            if self.history.failed_writes.is_empty() {
                 backoff.reset();
-                None
-            };
+            } else {
+                retry_at.get_or_insert_with(|| now() + backoff.next_delay(&mut rng));
+            }
             tokio::select! {
                 changed = self.reconcile_results.changed() => if changed.is_err() { return },
                 () = wait_for_lease(&mut self.lease_until), if !has_lease => {}
-                _ = resync.tick() => self.history.writes_by_object.clear(),
-                () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
+                _ = resync.tick() => self.history.resync(),
+                () = sleep_until(retry_at.unwrap_or_else(now)), if retry_at.is_some() => {
+                    retry_at = None;
+                    self.history.failed_writes.clear();
+                }
             }
         }
     }
 
     fn has_lease(&self) -> bool {
-        self.lease_until.borrow().is_some_and(|until| now() < until)
+        is_current(*self.lease_until.borrow())
     }
 
-    /// Sends all pending writes. Returns `false` if any failed with a transient error.
-    async fn write_all(&mut self) -> bool {
+    /// Sends all pending writes, and records each result as it arrives.
+    async fn write_all(&mut self) {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
         let result = self.reconcile_results.borrow_and_update().clone();
-        let writes = match self.scope {
+        self.history.observe(&snapshot);
+        let mut writes = match self.scope {
             WriteScope::Services => self.pending_services(&snapshot, &result, now()),
             WriteScope::StatusesAndEvents => {
                 self.pending_statuses_and_events(&snapshot, &result.desired, now())
             }
         };
-        let this = &*self;
+        writes.retain(|write| self.history.allows(write));
+        let mut history = std::mem::take(&mut self.history);
         let attempts = stream::iter(writes).map(|write| async {
-            let outcome = this.write(&write).await;
+            let outcome = self.write(&write).await;
             (write, outcome)
         });
-        let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENT_WRITES).collect().await;
-        let mut is_done = true;
-        for (write, outcome) in outcomes {
-            is_done &= self.history.record_write_result(&write, outcome, &self.metrics);
+        let mut outcomes = attempts.buffer_unordered(CONCURRENT_WRITES);
+        while let Some((write, outcome)) = outcomes.next().await {
+            history.record_write_result(&write, outcome, &self.metrics);
         }
-        is_done
+        drop(outcomes);
+        self.history = history;
     }
 
     fn pending_services(
@@ -146,7 +154,6 @@ impl StatusWriter {
                 }
             }
         }
-        writes.retain(|write| self.history.allows(write, snapshot));
         writes
     }
 
@@ -162,7 +169,6 @@ impl StatusWriter {
         // Objects from the cache may be long outdated.
         if snapshot.meta.sync_state == SyncState::Synced {
             writes.extend(diff::status_writes(desired, &snapshot.objects));
-            writes.retain(|write| self.history.allows(write, snapshot));
             let is_new = |event: &&Event| !self.history.sent_events.contains_key(&event_name(event));
             writes.extend(desired.events.iter().filter(is_new).cloned().map(Write::Event));
         }
@@ -254,9 +260,13 @@ fn build_write_request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>
     })
 }
 
+fn is_current(lease_until: LeaderDeadline) -> bool {
+    lease_until.is_some_and(|until| now() < until)
+}
+
 /// Waits until this node holds the Lease.
 async fn wait_for_lease(lease_until: &mut watch::Receiver<LeaderDeadline>) {
-    if lease_until.wait_for(Option::is_some).await.is_err() {
+    if lease_until.wait_for(|until| is_current(*until)).await.is_err() {
         std::future::pending::<()>().await;
     }
 }

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use cluster_tests::api_server::ApiCall;
 use http::Method;
 use weir_kubernetes::{Event, StatusUpdate};
+use weir_telemetry::metrics::SampleValue;
 
 use super::*;
+use crate::metrics::ApiserverMetrics;
 
 /// The label of Weir's Services.
 const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
@@ -114,6 +116,21 @@ async fn start_node(server: &Server, name: &'static str) -> Node {
     })
 }
 
+/// Starts a node whose resync and retries come too late for any test.
+async fn start_node_without_timers(server: &Server) -> Node {
+    let mut options = leader_options(server, "a").await;
+    let never = WAIT_TIMEOUT * 100;
+    options.timing = Timing {
+        resync_interval: never,
+        retry_min: never,
+        retry_delay_max: never,
+        watch_idle_timeout: never,
+        lease_duration: never,
+        ..options.timing
+    };
+    Node::with_translation(options, |objects| translate("a", objects))
+}
+
 fn put_sample_objects(server: &Server) {
     super::put_sample_objects(server);
     server.put_object(
@@ -138,6 +155,17 @@ fn route_status_authors(server: &Server) -> Vec<String> {
 fn write_calls(server: &Server, plural: &str) -> Vec<ApiCall> {
     let is_write = |call: &ApiCall| call.method != Method::GET && call.resource_plural == plural;
     server.recorded_calls().into_iter().filter(is_write).collect()
+}
+
+fn metric(node: &Node, name: &str) -> u64 {
+    let metric = ApiserverMetrics::METRICS.iter().find(|one| one.name == name);
+    let mut found = None;
+    metric.unwrap().read(node.handle.metrics(), |_, value| {
+        if let SampleValue::Whole(value) = value {
+            found = Some(value);
+        }
+    });
+    found.unwrap()
 }
 
 fn weir_service_names(server: &Server) -> Vec<String> {
@@ -288,6 +316,75 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
 }
 
 #[tokio::test]
+async fn a_deleted_service_is_restored_without_a_resync() {
+    let server = Server::start().await;
+    put_sample_objects(&server);
+    let node = start_node_without_timers(&server).await;
+    for round in 1..=3 {
+        wait_until("the Service exists", || {
+            weir_service_names(&server).contains(&"web".to_owned())
+        })
+        .await;
+        node.wait_for_sync(&server).await;
+        // Once the writer has created a later Service, it has seen the first one.
+        server.put_object(
+            "Gateway",
+            "shop",
+            &format!("later-{round}"),
+            json!({"spec": {"ports": []}}),
+        );
+        wait_until("a later Service exists", || {
+            weir_service_names(&server).len() == round + 1
+        })
+        .await;
+        assert_eq!(write_calls(&server, "services").len(), 2 * round);
+        server.delete("Service", &ApiName::new("weir", "web"));
+    }
+}
+
+#[tokio::test]
+async fn only_a_change_of_the_same_object_ends_its_backoff() {
+    let server = Server::start().await;
+    put_sample_objects(&server);
+    server.set_write_fault(500);
+    let _node = start_node_without_timers(&server).await;
+    let attempts = |route: &str| {
+        let name = Some(ApiName::new("shop", route));
+        write_calls(&server, "httproutes")
+            .iter()
+            .filter(|call| call.name == name)
+            .count()
+    };
+    for route in ["c", "d", "e"] {
+        server.put_object("HTTPRoute", "shop", route, json!({"spec": {}}));
+        wait_until("the new status is sent", || attempts(route) > 0).await;
+    }
+    assert_eq!(attempts("a"), 1);
+    server.put_object("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    wait_until("the changed status is sent", || attempts("a") == 2).await;
+}
+
+#[tokio::test]
+async fn a_stop_completes_the_release_of_the_lease() {
+    let server = Server::start().await;
+    put_sample_objects(&server);
+    let mut options = leader_options(&server, "a").await;
+    // No renewal can conflict with the release.
+    options.timing.renew_interval = WAIT_TIMEOUT;
+    options.timing.lease_duration = 3 * WAIT_TIMEOUT;
+    let node = Node::with_translation(options, |objects| translate("a", objects));
+    wait_until("it writes", || route_status_authors(&server).len() == 2).await;
+    node.handle.release_lease();
+    // The server shares this thread, so it cannot respond before the stop.
+    while metric(&node, "kubernetes_writer") == 1 {
+        std::thread::yield_now();
+    }
+    node.handle.stop().await;
+    let lease = &server.objects("leases")[&ApiName::new("weir", "weir")];
+    assert_ne!(lease["spec"]["holderIdentity"], "a");
+}
+
+#[tokio::test]
 async fn services_do_not_wait_for_pending_statuses() {
     const ROUTES: usize = 600;
     let server = Server::start().await;
@@ -302,7 +399,7 @@ async fn services_do_not_wait_for_pending_statuses() {
     server.set_fault("HTTPRoute", Fault::SlowWrites(Duration::from_millis(300)));
     let gateway = json!({"spec": {"ports": [{"port": 80}]}});
     server.put_object("Gateway", "shop", "early", gateway.clone());
-    let _node = start_node(&server, "a").await;
+    let node = start_node(&server, "a").await;
     let written = || route_status_authors(&server).len();
 
     wait_until("the first Service exists", || {
@@ -323,6 +420,11 @@ async fn services_do_not_wait_for_pending_statuses() {
     })
     .await;
     assert!(written() < ROUTES / 2, "the deleted Service waited");
+    wait_until("writes are counted", || {
+        metric(&node, "kubernetes_statuses_written") > 0
+    })
+    .await;
+    assert!(written() < ROUTES / 2, "the metric waited");
 
     server.set_fault("HTTPRoute", None);
     wait_until("all statuses are written", || written() == ROUTES).await;
