@@ -6,11 +6,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use thiserror::Error;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::sleep;
 use weir_kubernetes::{Kind, Name, Objects, Translation};
 use weir_telemetry::log::{error, warn};
 
@@ -25,8 +25,8 @@ use crate::reflector::{
 };
 use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory, WriteScope};
 
-/// The maximum time that shutdown waits for the Lease to be released.
-const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time from the start of the Lease's release after which a stop no longer waits for it.
+pub(crate) const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The error from starting the controller.
 #[derive(Debug, Error)]
@@ -206,16 +206,18 @@ impl Controller {
             Elector::new(api, lease_name, identity, timing, metrics, until_sender)
         });
 
+        let has_stopped = Notify::new();
         let electing = async {
             if let Some(lease) = &mut lease {
                 tokio::select! {
                     () = lease.campaign() => {}
                     () = self.release_lease_signal.notified() => {}
                 }
-                if timeout(LEASE_RELEASE_TIMEOUT, lease.release()).await.is_err() {
-                    warn!(
-                        "timed out releasing the leader election Lease; another node takes over when it expires"
-                    );
+                tokio::select! {
+                    () = lease.release() => {}
+                    _ = join(sleep(LEASE_RELEASE_TIMEOUT), has_stopped.notified()) => {
+                        warn!("timed out releasing the leader election Lease; another node takes over when it expires");
+                    }
                 }
             }
         };
@@ -249,8 +251,9 @@ impl Controller {
                 () = writer(WriteScope::StatusesAndEvents).run() => {}
             }
             self.release_lease_signal.notify_one();
+            has_stopped.notify_one();
         };
         // A stop does not cancel a release that has started.
-        tokio::join!(electing, working);
+        join(electing, working).await;
     }
 }

@@ -15,12 +15,13 @@ pub(super) struct Resource {
 }
 
 #[rustfmt::skip]
-pub(super) const RESOURCES: [Resource; 20] = [
+pub(super) const RESOURCES: [Resource; 21] = [
     cluster_scoped("Namespace", "", "v1", "namespaces"),
     namespaced("Service", "", "v1", "services"),
     namespaced("Secret", "", "v1", "secrets"),
     namespaced("ConfigMap", "", "v1", "configmaps"),
     namespaced("EndpointSlice", "discovery.k8s.io", "v1", "endpointslices"),
+    namespaced("Lease", "coordination.k8s.io", "v1", "leases"),
     cluster_scoped("IngressClass", "networking.k8s.io", "v1", "ingressclasses"),
     namespaced("Ingress", "networking.k8s.io", "v1", "ingresses"),
     cluster_scoped("GatewayClass", GATEWAY_API_GROUP, "v1", "gatewayclasses"),

@@ -8,6 +8,7 @@ use weir_kubernetes::{Event, StatusUpdate};
 use weir_telemetry::metrics::SampleValue;
 
 use super::*;
+use crate::controller::LEASE_RELEASE_TIMEOUT;
 use crate::metrics::ApiserverMetrics;
 
 /// The label of Weir's Services.
@@ -364,24 +365,38 @@ async fn only_a_change_of_the_same_object_ends_its_backoff() {
     wait_until("the changed status is sent", || attempts("a") == 2).await;
 }
 
-#[tokio::test]
-async fn a_stop_completes_the_release_of_the_lease() {
-    let server = Server::start().await;
-    put_sample_objects(&server);
-    let mut options = leader_options(&server, "a").await;
+/// Starts a leader, and returns once it has started to release its Lease, which takes `delay`.
+async fn start_releasing(server: &Server, delay: Duration) -> Node {
+    let mut options = leader_options(server, "a").await;
     // No renewal can conflict with the release.
     options.timing.renew_interval = WAIT_TIMEOUT;
     options.timing.lease_duration = 3 * WAIT_TIMEOUT;
-    let node = Node::with_translation(options, |objects| translate("a", objects));
-    wait_until("it writes", || route_status_authors(&server).len() == 2).await;
+    let node = Node::start(options);
+    wait_until("it leads", || metric(&node, "kubernetes_writer") == 1).await;
+    server.set_fault("Lease", Fault::SlowWrites(delay));
     node.handle.release_lease();
-    // The server shares this thread, so it cannot respond before the stop.
-    while metric(&node, "kubernetes_writer") == 1 {
-        std::thread::yield_now();
+    wait_until("it resigns", || metric(&node, "kubernetes_writer") == 0).await;
+    node
+}
+
+fn is_lease_held(server: &Server) -> bool {
+    server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"] == "a"
+}
+
+#[tokio::test]
+async fn a_stop_waits_for_the_release_of_the_lease_unless_it_hangs() {
+    for (delay, is_held) in [(Duration::from_millis(200), false), (WAIT_TIMEOUT, true)] {
+        let server = Server::start().await;
+        start_releasing(&server, delay).await.handle.stop().await;
+        assert_eq!(is_lease_held(&server), is_held);
     }
-    node.handle.stop().await;
-    let lease = &server.objects("leases")[&ApiName::new("weir", "weir")];
-    assert_ne!(lease["spec"]["holderIdentity"], "a");
+}
+
+#[tokio::test]
+async fn a_slow_release_of_the_lease_continues_until_the_stop() {
+    let server = Server::start().await;
+    let _node = start_releasing(&server, LEASE_RELEASE_TIMEOUT + Duration::from_secs(1)).await;
+    wait_until("the Lease is released", || !is_lease_held(&server)).await;
 }
 
 #[tokio::test]
