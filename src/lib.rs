@@ -1,476 +1,98 @@
 //! Weir is an API gateway that enforces one rate limit across a cluster, without Redis.
 //!
-//! To rate limit requests inside your own program, use the [`weir-embed`](https://docs.rs/weir-embed) crate. It has an async
-//! `check` and a tower layer, can share limits with gateway nodes, and does not build the proxy.
+//! This crate runs a whole [`gateway`] node from a [`config`]. To rate limit requests inside your own program, use
+//! [`weir-embed`](https://docs.rs/weir-embed) instead. It has an async `check` and a tower layer, can share limits with gateway
+//! nodes, and does not build the proxy.
 //!
-//! This crate runs a whole [`gateway`] node from a [`config`]:
+//! # Start, reload and stop a node
 //!
-//! ```no_run
-//! # async fn run() -> anyhow::Result<()> {
-//! let yaml = "
-//! node_id: node-1
-//! upstreams: [{name: app, targets: ['http://127.0.0.1:9000']}]
-//! rules: [{name: default, windows: [100/minute]}]
-//! ";
-//! let settings = weir::config::Settings::from_yaml("weir.yaml", yaml)?;
-//! let gateway = weir::gateway::Gateway::start_with(settings).await?;
-//! tokio::signal::ctrl_c().await?;
+//! ```
+//! use weir::config::{ConfigErrors, Settings};
+//! use weir::gateway::Gateway;
+//!
+//! fn settings(limit: &str) -> Result<Settings, ConfigErrors> {
+//!     let yaml = format!(
+//!         "
+//!         node_id: node-1
+//!         listen: [127.0.0.1:0]
+//!         admin: {{listen: 127.0.0.1:0}}
+//!         cluster: {{gossip: 127.0.0.1:0}}
+//!         proxy: {{drain_delay: 100ms}}
+//!         upstreams: [{{name: app, targets: ['http://127.0.0.1:9000']}}]
+//!         rules: [{{name: default, windows: [{limit}]}}]
+//!         "
+//!     );
+//!     Settings::from_yaml("weir.yaml", &yaml)
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> anyhow::Result<()> {
+//! let mut gateway = Gateway::start_with(settings("100/minute")?).await?;
+//! println!("listening on {}", gateway.addresses().listen[0]);
+//!
+//! // A reload keeps connections and counts. An invalid configuration is logged, and changes nothing.
+//! assert!(gateway.reload_with(|| settings("200/minute")).await);
+//! assert!(!gateway.reload_with(|| settings("many")).await);
+//!
+//! // Report not ready, so that load balancers stop sending requests. Then finish those in flight, and leave the cluster.
+//! gateway.retire().await;
 //! gateway.stop().await;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! The modules of earlier releases, such as `limit` and `core`, remain public but are hidden here. Note that
-//! `limit::Limiter::check` has no burst protection.
-
-// Every export is listed by name, so that a new item of an internal crate does not become public. `tests/released` enforces this.
+//! # Let signals control the node
+//!
+//! Like `weir run`, [`Gateway::run_with`](gateway::Gateway::run_with) reloads on SIGHUP, and shuts down on SIGTERM or SIGINT.
+//!
+//! ```no_run
+//! use weir::config::{ConfigError, ConfigErrors, Origin, Settings};
+//! use weir::gateway::{Gateway, Look};
+//!
+//! fn load() -> Result<Settings, ConfigErrors> {
+//!     let yaml = std::fs::read_to_string("weir.yaml").map_err(|error| ConfigError {
+//!         origin: Origin::Nowhere,
+//!         key: String::new(),
+//!         problem: format!("cannot read weir.yaml: {error}"),
+//!         remedy: "check its path and permissions".to_owned(),
+//!     })?;
+//!     Settings::from_yaml("weir.yaml", &yaml)
+//! }
+//!
+//! # fn main() -> anyhow::Result<()> {
+//! // If `reload.interval` is set, a change of one of these files also causes a reload.
+//! let watched = Look::at(["weir.yaml".into()]);
+//! Gateway::run_with(load, watched)?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Stability
+//!
+//! Programs written against an earlier release keep compiling. The modules of those releases, such as `limit` and `cluster`, remain
+//! public but are hidden here. Note that `limit::Limiter::check` has no burst protection.
 
 mod compat;
 
 /// Parses and validates the configuration.
+///
+/// Start with [`Settings`](config::Settings), which accepts every setting. [`Config`](config::Config) has public fields, whose types
+/// make up most of this module, but lacks newer settings.
 pub mod config {
-    pub use crate::compat::config::{Config, LimitsConfig};
+    pub use crate::compat::config::Config;
+    pub use crate::compat::exports::rest_of_config::*;
     pub use crate::compat::settings::Settings;
-    #[doc(hidden)]
-    pub use weir_config::header_change_error as refused_header;
-    pub use weir_config::{
-        AccessLogConfig, AccessLogFormat, AccessLogPath, AdminConfig, AgentPattern, Argument, ArgumentValues,
-        Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes, ClientAuth,
-        ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError, ConfigErrors, CorrelationId,
-        CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions, DnsConfig, DomainConfig,
-        EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward, GatewayServiceConfig, HashBy,
-        HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostInfo as Surroundings, HostMatch,
-        IdGenerator, InvalidBalance as NoBalance, IpRestriction, KubernetesConfig,
-        LONG_WINDOW_THRESHOLD as LONG_WINDOW, Layer, ListenerConfig, LogConfig, Mirror,
-        NoSharePolicy as WithoutShare, Origin, OriginMatch, Origins, PathChange, PathMatch, Pattern,
-        PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig, Redirect,
-        ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig, RouteMatch,
-        RoutePolicies as RouteTerms, RoutingConfig, SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, SessionCookie,
-        SnapshotConfig, SplitAction as PartAction, StatusRange, SyncConfig, Target, Template,
-        TemplateContext as Circumstances, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig, UpstreamHost,
-        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WeightedAction as RoutePart,
-        addresses_conflict as clash, arguments, closest_name as nearest,
-        identity_keys_differ as has_other_identities, json_schema, required_prefix as plain_beginning,
-        rule_from_object as rule_of_object, rule_object_schema,
-    };
+    pub use weir_config::{ConfigError, ConfigErrors, HostInfo as Surroundings, Layer, json_schema};
 }
 
 /// Starts, reloads and stops a node.
 pub mod gateway {
-    #[cfg(feature = "kubernetes")]
-    #[doc(hidden)]
-    pub use crate::compat::gateway::check_manifests;
-    #[doc(hidden)]
-    pub use crate::compat::gateway::run_ratelimit;
+    pub use crate::compat::exports::rest_of_gateway::*;
     pub use crate::compat::gateway::{Gateway, Load, Source, inspect};
-    #[cfg(feature = "kubernetes")]
-    #[doc(hidden)]
-    pub use crate::compat::manifests::{ManifestOptions, Manifests};
-    #[doc(hidden)]
-    pub use weir_gateway::ExplicitSettings as Placement;
     pub use weir_gateway::{
         BoundAddresses as Addresses, ControlSignals as Hangups, FileDigests as Look,
         ShutdownOutcome as Ending,
     };
-    #[cfg(feature = "kubernetes")]
-    #[doc(hidden)]
-    pub use weir_gateway::{CheckResult as Verdict, MANIFEST_BYTES_MAX, ManifestReport};
 }
 
-#[doc(hidden)]
-pub mod admin {
-    pub use weir_admin::{
-        Admin, AdminError as Refused, AdminListener, CONNECTIONS_MAX, LimitsChange, Node,
-        REQUEST_TIMEOUT as TIMEOUT,
-    };
-
-    pub mod audit {
-        pub use weir_admin::audit::{
-            PeakLimitUsage as Fullest, over_admission_metric_samples as totals, peak_limit_usage as fullest,
-            window_metric_samples as readings,
-        };
-    }
-
-    pub mod burst_protection {
-        pub use weir_telemetry::problem::Degradation;
-    }
-
-    pub mod metrics {
-        pub use weir_admin::metrics::{
-            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryStats as DiscoveryReading,
-            GossipStats as GossipReading, HistogramSnapshot as HistogramReading, Metrics,
-            RouteStats as RouteReading, ScrapeEncoder as Scrape, TokenWaitStats as WaitReading,
-            UpstreamStats as UpstreamReading,
-        };
-    }
-
-    pub mod status {
-        pub use weir_admin::status::{
-            StatusInputs as Insight, build_status_view as status, format_duration as lasting,
-            join_names as listed,
-        };
-    }
-
-    pub mod troubles {
-        pub use weir_admin::troubles::LocalProblem as Trouble;
-    }
-
-    pub mod views {
-        pub use crate::compat::admin::{ClientView, RankingView};
-        pub use weir_admin::views::{
-            AuditView, BanView, BansView, ChangeView, ClientWindowView, DnsNameView as NameView, ErrorView,
-            ExcessView, FindingView, ForgetView, HandoffView as WillView, LimitView, LimitsView, MemberView,
-            ModeView, NodeState, NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView,
-            RankedView, ReadinessView, ReplicaView, ResetRequest, ResetView, ResetWindowView, RosterView,
-            RuleSource, RuleView, SelfView, ShareView, StatusView, UnbanView, Urgency, WindowAuditView,
-            WindowsRequest, rfc3339,
-        };
-    }
-}
-
-#[doc(hidden)]
-pub mod admission {
-    pub use weir_node::admission::{
-        AdmissionDriver as Rights, FlushFuture as Announced, GOSSIP_FLUSH_WAIT_MAX as ANNOUNCE_MAX,
-        GossipWaker as OnDue, LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots,
-        WaitMetricsRecorder as WaitLog, WaitOutcome as WaitEnd, bucket_index as bucket_of, get_in_touch,
-        micros, wall_clock,
-    };
-}
-
-#[doc(hidden)]
-pub mod bounded {
-    pub use weir_core::bounded::{
-        AnnouncedMode, Escrow, EscrowChanges as Outcome, EscrowStats as EscrowReading, EscrowStatus,
-        ForgetError, Handoff as Will, HandoffEntry as Bequest, HandoffError as EstateError,
-        HandoffRecord as EstateRecord, HandoffState as Estate, HandoffStatus as WillStatus,
-        LogProgress as Logs, MemberInfo as Sight, MemberStatus, Membership, NoShareReason as Blocked,
-        PeriodStatus, RecordError, Roster, RosterConfig, RosterRecord, ShareTable, TokenAccount as Account,
-        TokenExchange as Rights, TokenReply as Answer, TokenRequest as Ask, choose_successor as heir,
-        replica_hash, row_retention as grace, token_allowance as allowance,
-        token_contention_priority as priority,
-    };
-}
-
-#[doc(hidden)]
-pub mod cli {
-    pub use crate::compat::cli::command::run;
-    pub use weir_cli::main;
-
-    pub mod args {
-        pub use crate::compat::cli::command::{Cli, Command};
-        pub use crate::compat::cli::limits::{LimitsArgs, LimitsCommand};
-        pub use crate::compat::cli::mode::ModeArgs;
-        pub use crate::compat::cli::run::{CheckArgs, Loaded, RunArgs};
-        pub use weir_cli::args::{
-            AdminNode, ApiKeyArgs, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs, KeygenCommand,
-            KongArgs, ManArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs,
-        };
-        pub use weir_cli::config::{UnknownVariables, read_text};
-        #[cfg(feature = "experiments")]
-        pub use weir_experiments::args::{
-            DemoArgs, EchoArgs, ReferenceGatewayArgs as ReferenceArgs, SimArgs,
-        };
-        #[cfg(feature = "experiments")]
-        pub use weir_experiments::compare::CompareArgs;
-    }
-
-    pub mod check {
-        pub use crate::compat::cli::run::check as run;
-    }
-
-    #[cfg(feature = "experiments")]
-    pub mod compare {
-        pub use weir_experiments::compare::{ComparedMode as Contestant, Fault, Pattern, run};
-
-        pub mod reference {
-            pub use weir_experiments::reference_gateway::run;
-        }
-    }
-
-    pub mod completions {
-        pub use weir_cli::commands::completions::run;
-    }
-
-    pub mod convert {
-        pub use weir_cli::commands::convert::run;
-    }
-
-    #[cfg(feature = "experiments")]
-    pub mod demo {
-        pub use weir_experiments::demo::run;
-    }
-
-    #[cfg(feature = "experiments")]
-    pub mod echo {
-        pub use weir_experiments::echo::run;
-    }
-
-    pub mod http {
-        pub use weir_client::http::{
-            BODY_BYTES_MAX, Client, Response, TIMEOUT, admin_headers, request, require_ok as success,
-        };
-    }
-
-    pub mod keygen {
-        pub use weir_cli::commands::keygen::run;
-    }
-
-    pub mod limits {
-        pub use crate::compat::cli::limits::run;
-    }
-
-    pub mod man {
-        pub use weir_cli::commands::man::run;
-    }
-
-    pub mod mode {
-        pub use crate::compat::cli::mode::run;
-    }
-
-    pub mod roster {
-        pub use weir_cli::commands::roster::run;
-    }
-
-    pub mod run {
-        pub use crate::compat::cli::run::run;
-    }
-
-    pub mod schema {
-        pub use weir_cli::commands::schema::run;
-    }
-
-    #[cfg(feature = "experiments")]
-    pub mod sim {
-        pub use weir_experiments::sim::run;
-    }
-
-    pub mod status {
-        pub use weir_cli::commands::status::run;
-    }
-}
-
-#[doc(hidden)]
-pub mod cluster {
-    pub use crate::compat::cluster::{Cluster, find_advertise};
-    pub use weir_cluster::{
-        Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus, DATAGRAM_BYTES_MIN,
-        DiscoveryStatus, DnsNameStatus as NameStatus, DynamicSeeds, Flusher, LeaveOutcome, LimitChange,
-        LimitChanges, Member, ModeAnnouncement as Announcement, ModeVersion, Presence, RowCount, RowCounts,
-        Signals, TransportStats, WindowRange as Span, check_keys,
-    };
-
-    pub mod fragment {
-        pub use weir_cluster::transport::fragment::{
-            ContentError, DatagramContent as Content, FRAME_HEADER, Fragment, HEADER_BYTES_MAX,
-            MESSAGE_BYTES_MAX, MessageTooLong as TooLong, PlaintextHeader as Header, Reassembly,
-            parse_datagram_content as parse, split_message as split,
-        };
-    }
-
-    pub mod keyring {
-        pub use weir_cluster::crypto::keyring::{GossipKey, Keyring, KeyringError};
-    }
-
-    pub mod seal {
-        pub use weir_cluster::crypto::seal::{DatagramCipher as Envelope, DecryptError as OpenError};
-    }
-
-    pub mod snapshot {
-        pub use crate::compat::cluster::{Keeper, Place};
-        pub use weir_cluster::snapshot::{
-            Reader, SnapshotError, SnapshotHeader as Head, SnapshotStats as SnapshotReading,
-            WriteSummary as Written,
-        };
-    }
-}
-
-#[doc(hidden)]
-pub mod consumers {
-    pub use weir_auth::{
-        AccessList as Access, AuthConfig, AuthFailure as Unproven, AuthRejection as Rejection,
-        AuthRequest as Presentation, CONSUMER_HEADERS as FIELDS, CREDENTIAL_BYTES_MAX, Caller, Claims,
-        Consumer, ConsumerEntry as Known, ConsumerIndex as Directory, ConsumerSet as Callers, Credential,
-        CredentialHash, CredentialKind, CredentialSource as Source, DiscoveryError, EmptyJwks as NoKeys,
-        FetchOptions, FoundCredential as Presented, HtpasswdError, HtpasswdUser, InvalidHash as NoHash,
-        InvalidJwksUrl as NoKeysUrl, InvalidSource as NoSource, Issuer, JwksCache as PublishedKeys,
-        JwksUrl as KeysUrl, NoKey, RequiredClaim, TOKEN_BYTES_MAX, TimeChecks as TokenTimes, TokenKey,
-        TokenLocation as TokenPlace, TokenPolicy as TokenTerms, TokenRejection,
-    };
-}
-
-#[doc(hidden)]
-pub mod kong {
-    pub use weir_kong::{
-        Conversion, ConversionSummary as Summary, KONG_FILE_BYTES_MAX, KongFile as Source,
-        LIMIT_PLUGINS as LIMITING, SyncPolicyMapping as Policies, TreeConversion as Converted,
-        VariableLookup as Variables, allow_any_suffix as beginning, convert, convert_all, convert_tree,
-        redirect_to,
-    };
-}
-
-#[doc(hidden)]
-pub mod limit {
-    pub use weir_config::NoSharePolicy as WithoutShare;
-    pub use weir_core::bounded::{NoShares, Shares};
-    pub use weir_core::clients::{DeniedKey, DeniedKeys, KeyNames};
-    pub use weir_core::counters::Counters;
-    pub use weir_core::decide::{
-        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason,
-        HeaderNames, KeyLoad, KeyUsage, Limiter, Networks, Outcome, Reservation, ResetError, Rules,
-        SyncAction as Due, WaitHandle as Waiting, WaitLimits, WaitQueues as WaitingRoom, WaitingStats,
-        WakeReason as Woken, WindowState,
-    };
-    pub use weir_core::gossip::Heartbeat as Pulse;
-    pub use weir_core::lease::{LeaseScope as Lead, Permit};
-    pub use weir_core::table::{
-        CounterStats, RowRef, RowView, TableFull, TokenShortfall as Short, WindowPolicy as Policy,
-    };
-    pub use weir_core::{
-        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer,
-        ExclusiveRuleSetName as RuleSet, FormEncoded as FormText, HeaderSettings, HeaderStyle, Hits,
-        Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, MissingKeyPolicy as Missing, Now,
-        OverflowPolicy as Overflow, Period, RequestCostSources as RequestHits, RowKey, Rule, RuleError,
-        RuleId, RuleOptions, RuleScope, Selector as Who, StatusRange as Statuses,
-        SyncFailurePolicy as FailPolicy, SyncMode, UnixMillis, Window, WindowLimit, WindowLimits as Windows,
-        without_parameter,
-    };
-
-    pub mod headers {
-        pub use weir_core::decide::HeaderNames;
-        pub use weir_core::decide::headers::{
-            HeaderSink as FieldSink, X_WEIR_DENIED, apply, denial_explanation as explanation,
-            write_headers as tell,
-        };
-        pub use weir_core::{HeaderSettings, HeaderStyle};
-    }
-
-    pub mod significance {
-        pub use weir_core::GossipSendThresholds as Significance;
-    }
-}
-
-#[doc(hidden)]
-pub mod path {
-    pub use weir_config::request::path::{
-        EscapedSlashes, PathError, RawPath as Written, RequestPath, join_base_path as below, normalize,
-        with_leading_slash as rooted,
-    };
-}
-
-#[doc(hidden)]
-pub mod proxy {
-    pub use crate::compat::proxy::{
-        Preparation, Proxy, ProxyShared, RequestTracer, Successor, inspect_files,
-    };
-    pub use weir_proxy::{
-        AccessLog, CertificateInfo as CertificateReading, DenialStats as DenialReading,
-        EndpointStats as EndpointReading, FileFinding, FlushFuture as Announced, GossipWaker as OnDue,
-        LATENCY_BUCKETS, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
-        RouteStats as RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure,
-        UpstreamStats as UpstreamReading, WaitOutcome as WaitEnd,
-    };
-
-    pub mod client_ip {
-        pub use weir_proxy::client_ip::client_ip;
-    }
-
-    pub mod http1 {
-        pub use weir_proxy::http1::{
-            Decoder, FieldSpan as Place, FieldSpans as Places, Limits, ParsedHead as TakenHead,
-            RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, Violation,
-        };
-    }
-
-    pub mod proxy_protocol {
-        pub use weir_proxy::proxy_protocol::{
-            HEADER_BYTES_MAX, ParseStatus as Progress, ProxyHeaderError, parse,
-        };
-    }
-
-    pub mod strict {
-        pub use weir_proxy::http1::{
-            Decoder, FieldSpan as Place, FieldSpans as Places, Limits, ParsedHead as TakenHead,
-            RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, Violation,
-        };
-    }
-}
-
-#[doc(hidden)]
-pub mod ratelimit {
-    pub use crate::compat::ratelimit::{Clients, RatelimitService};
-    pub use weir_ratelimit_service::{
-        Api, CallOutcome as Outcome, CheckParseError as Malformed, CheckRequest,
-        ClientLookupError as NoClient, LEASE_WAIT_MAX, RatelimitMetrics, RatelimitSnapshot,
-        ReadinessCheck as IsReady, parse_identity as identity_of,
-    };
-
-    pub mod messages {
-        pub use weir_ratelimit_service::messages::{
-            Code, DescriptorStatus, Duration, Entry, HeaderValue, HealthCheckRequest, HealthCheckResponse,
-            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse,
-            ServingStatus as Serving, UInt64Value, Unit,
-        };
-    }
-
-    pub mod standalone {
-        pub use weir_ratelimit_service::standalone::{
-            ConfigUpdate as Update, DescriptorTree as Tree, Environment, PeerList, Problem, Problems,
-            Replica, Sockets, Standalone, parse_for_fuzzing,
-        };
-    }
-}
-
-#[doc(hidden)]
-pub mod replica {
-    pub use weir_core::replica::{Generation, NodeId, NodeIdError as IdError, ReplicaId};
-}
-
-#[doc(hidden)]
-pub mod replication {
-    pub use weir_core::bounded::TransferStats;
-    pub use weir_core::gossip::{
-        AuditReport as AuditReading, ExcessTotal, FrameError, KeyExcess as Excess, LinkHealth, LinkState,
-        LogClaim as Claim, PeerStatus, Replication, ReplicationConfig, ReplicationStats, StateSizes as Kept,
-        TimeNotice, Transmit, WindowAudit, sort_snapshot as sort_kept,
-    };
-    pub use weir_core::lease::LeaseHealth;
-
-    pub mod codec {
-        pub use weir_core::gossip::FrameError;
-        pub use weir_core::gossip::codec::{
-            Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
-            Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
-            FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
-            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_PER_ROW_MAX as GRANTS_MAX, Grant,
-            Interval, LOG_VERSION_MAX as VERSION_MAX, ReceivedInterval as Received, Transfer, TransferKind,
-            Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_overhead_bytes as delta_bytes,
-            digest_bytes, digest_entry_bytes as entry_bytes, encode, encode_as, encode_confirmations,
-            frame_bytes, grants_bytes, group_header_bytes as group_bytes,
-            is_confirmation_frame as has_confirmations, is_lease_frame as has_leases, row_bytes,
-            transfer_bytes,
-        };
-    }
-}
-
-#[cfg(feature = "experiments")]
-#[doc(hidden)]
-pub mod sim {
-    pub use weir_sim::{
-        Arrival, BoundedReport, BoundedSchedule, BoundedWorldConfig as BoundedWorld,
-        ConvergencePercentiles as Convergence, Fault, FaultReport, FloodKind as Flood,
-        GossipSchedule as Schedule, InjectedBug as Sabotage, LinkConfig as Link, Network, Oracle, PlanError,
-        PlanOutcome, PlanReport, Request, RequestDistribution as Spread, ResetReport, ScheduleReport,
-        SimulationPlan as Plan, TrafficPattern as Pattern, Violation, WaitReport, WaitStats as Waits, World,
-        WorldConfig, run_bounded, run_resets, run_schedule,
-    };
-}
-
-#[doc(hidden)]
-pub mod sockets {
-    pub use weir_io::sockets::{
-        FD_EXHAUSTION_PAUSE as EXHAUSTED_PAUSE, bind_overlapping as bind_shared, bind_per_thread as bind,
-        check_ip_is_local as probe_host, is_connection_error as is_of_one_connection,
-        is_resource_exhaustion as is_of_this_machine, probe, raise_descriptor_limit,
-    };
-}
+pub use crate::compat::exports::*;

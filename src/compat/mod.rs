@@ -5,7 +5,7 @@
 //!
 //! - **A new field of a struct that is copied here:** give its default in the struct's `added` block.
 //! - **A new field or variant of any other released type:** copy the released form with `released_struct!`, and export the copy in
-//!   `lib.rs`. Do the same for each released type that contains it, and wrap each released function that takes it.
+//!   `lib.rs` or `exports.rs`. Do the same for each released type that contains it, and wrap each released function that takes it.
 //! - **A changed function or method:** keep the released signature in the wrapper of its type.
 //!
 //! Types that need no change are exported directly.
@@ -79,6 +79,7 @@ pub(crate) mod cli;
 #[doc(hidden)]
 pub(crate) mod cluster;
 pub(crate) mod config;
+pub(crate) mod exports;
 pub(crate) mod gateway;
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]

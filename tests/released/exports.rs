@@ -4,43 +4,75 @@ use std::collections::BTreeSet;
 
 use syn::{Item, UseTree, Visibility};
 
-/// Returns the paths that the crate root `source` exports. Anything that could export further items is returned with a `*`.
-fn exports(name: &str, source: &str) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    add_items(
-        name,
-        &syn::parse_file(source).expect("valid Rust").items,
-        &mut paths,
-    );
-    paths
+/// Collects the paths that a crate exports. Anything that could export further items is recorded with a `*`.
+struct Exports {
+    /// The items of `src/compat/exports.rs`, the only module whose glob imports are followed.
+    compat: Vec<Item>,
 }
 
-fn add_items(module: &str, items: &[Item], paths: &mut BTreeSet<String>) {
-    for item in items {
+impl Exports {
+    fn new(compat_source: &str) -> Self {
+        Self {
+            compat: parse(compat_source),
+        }
+    }
+
+    /// Returns the paths that the crate root `source` exports.
+    fn of_crate(&self, name: &str, source: &str) -> BTreeSet<String> {
+        self.of_items(name, &parse(source))
+    }
+
+    fn of_items(&self, module: &str, items: &[Item]) -> BTreeSet<String> {
+        items.iter().flat_map(|item| self.of_item(module, item)).collect()
+    }
+
+    fn of_item(&self, module: &str, item: &Item) -> BTreeSet<String> {
         match item {
-            Item::Use(item) if is_public(&item.vis) => add_use(module, &item.tree, paths),
+            Item::Use(item) if is_public(&item.vis) => self.of_use(module, "", &item.tree),
             Item::Mod(item) if is_public(&item.vis) => {
                 let module = format!("{module}::{}", item.ident);
                 match &item.content {
-                    Some((_, items)) => add_items(&module, items, paths),
-                    None => drop(paths.insert(format!("{module}::*"))),
+                    Some((_, items)) => self.of_items(&module, items),
+                    None => [format!("{module}::*")].into(),
                 }
             }
-            Item::Use(_) | Item::Mod(_) => {}
-            _ => drop(paths.insert(format!("{module}::*"))),
+            Item::Use(_) | Item::Mod(_) => BTreeSet::new(),
+            _ => [format!("{module}::*")].into(),
         }
+    }
+
+    /// `prefix` is the part of the imported path before `tree`.
+    fn of_use(&self, module: &str, prefix: &str, tree: &UseTree) -> BTreeSet<String> {
+        match tree {
+            UseTree::Path(path) => self.of_use(module, &format!("{prefix}::{}", path.ident), &path.tree),
+            UseTree::Group(group) => {
+                let trees = group.items.iter();
+                trees.flat_map(|tree| self.of_use(module, prefix, tree)).collect()
+            }
+            UseTree::Name(name) => [format!("{module}::{}", name.ident)].into(),
+            UseTree::Rename(rename) => [format!("{module}::{}", rename.rename)].into(),
+            UseTree::Glob(_) => match self.compat_module(prefix) {
+                Some(items) => self.of_items(module, items),
+                None => [format!("{module}::*")].into(),
+            },
+        }
+    }
+
+    /// Returns the items of the module at `path`, if it is `compat::exports` or one of its children.
+    fn compat_module(&self, path: &str) -> Option<&[Item]> {
+        let rest = path.strip_prefix("::crate::compat::exports")?;
+        if rest.is_empty() {
+            return Some(&self.compat);
+        }
+        self.compat.iter().find_map(|item| match item {
+            Item::Mod(child) if rest == format!("::{}", child.ident) => Some(&*child.content.as_ref()?.1),
+            _ => None,
+        })
     }
 }
 
-fn add_use(module: &str, tree: &UseTree, paths: &mut BTreeSet<String>) {
-    let name = match tree {
-        UseTree::Path(path) => return add_use(module, &path.tree, paths),
-        UseTree::Group(group) => return group.items.iter().for_each(|tree| add_use(module, tree, paths)),
-        UseTree::Name(name) => name.ident.to_string(),
-        UseTree::Rename(rename) => rename.rename.to_string(),
-        UseTree::Glob(_) => "*".to_owned(),
-    };
-    paths.insert(format!("{module}::{name}"));
+fn parse(source: &str) -> Vec<Item> {
+    syn::parse_file(source).expect("valid Rust").items
 }
 
 fn is_public(visibility: &Visibility) -> bool {
@@ -54,8 +86,9 @@ fn the_stable_crates_export_exactly_the_listed_paths() {
         .flat_map(|list| list.lines())
         .map(String::from)
         .collect();
-    let exported = &exports("weir", include_str!("../../src/lib.rs"))
-        | &exports("weir_embed", include_str!("../../src/embed/lib.rs"));
+    let exports = Exports::new(include_str!("../../src/compat/exports.rs"));
+    let exported = &exports.of_crate("weir", include_str!("../../src/lib.rs"))
+        | &exports.of_crate("weir_embed", include_str!("../../src/embed/lib.rs"));
     let (unlisted, missing) = (&exported - &listed, &listed - &exported);
     assert!(
         unlisted.is_empty(),
@@ -71,7 +104,19 @@ fn every_way_to_export_an_item_is_detected() {
         pub mod glob { pub use a::*; } pub mod defined { pub struct Four; }";
     let expected = ["One", "Three", "module", "file::*", "glob::*", "defined::*"];
     assert_eq!(
-        exports("c", source),
+        Exports::new("").of_crate("c", source),
+        expected.map(|path| format!("c::{path}")).into()
+    );
+}
+
+#[test]
+fn glob_imports_are_followed_only_into_the_old_exports() {
+    let compat = "pub mod old { pub use a::One; } pub(crate) mod rest { pub use a::{Two, b::*}; }";
+    let source = "pub use crate::compat::exports::*; pub mod new { pub use crate::compat::exports::rest::*; }
+        pub mod other { pub use crate::compat::config::*; }";
+    let expected = ["old::One", "new::Two", "new::*", "other::*"];
+    assert_eq!(
+        Exports::new(compat).of_crate("c", source),
         expected.map(|path| format!("c::{path}")).into()
     );
 }
