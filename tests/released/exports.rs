@@ -81,11 +81,13 @@ fn is_public(visibility: &Visibility) -> bool {
 
 #[test]
 fn the_stable_crates_export_exactly_the_listed_paths() {
-    let listed: BTreeSet<_> = crate::EXPORTS
-        .iter()
-        .flat_map(|list| list.lines())
-        .map(String::from)
-        .collect();
+    // A comment above each group of pins has its path.
+    let comments = include_str!("pins.rs")
+        .lines()
+        .filter_map(|line| line.strip_prefix("// "));
+    let released = comments.filter(|comment| comment.starts_with("weir"));
+    let unreleased = include_str!("unreleased.txt").lines();
+    let listed: BTreeSet<_> = released.chain(unreleased).map(String::from).collect();
     let exports = Exports::new(include_str!("../../src/compat/exports.rs"));
     let exported = &exports.of_crate("weir", include_str!("../../src/lib.rs"))
         | &exports.of_crate("weir_embed", include_str!("../../src/embed/lib.rs"));

@@ -1,30 +1,14 @@
 //! Checks that programs written against a released `weir` or `weir-embed` keep working.
 //!
-//! Each `v*.rs` file is generated from a release, and compiles only while every field, variant, signature and trait implementation of
-//! that release is unchanged. If one stops compiling, do not edit it: keep the released form in `src/compat`.
+//! `pins.rs` is generated from the releases, and compiles only while each of their fields, variants, signatures and trait
+//! implementations is unchanged. If it stops compiling, do not edit it: keep the released form in `src/compat`.
 
 mod behavior;
 mod exports;
 
 #[rustfmt::skip]
 #[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
-mod v0_3_0;
-
-#[rustfmt::skip]
-#[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
-mod v0_4_0;
-
-#[rustfmt::skip]
-#[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
-mod v0_5_0;
-
-/// The exported paths of each release, and those added since the last one.
-const EXPORTS: [&str; 4] = [
-    include_str!("v0_3_0.txt"),
-    include_str!("v0_4_0.txt"),
-    include_str!("v0_5_0.txt"),
-    include_str!("unreleased.txt"),
-];
+mod pins;
 
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
