@@ -4065,3 +4065,5 @@ const _: () = { fn pin<'this>(a0: &'this crate::unnamed::node::CompletedWaits) -
 const _: () = { fn pin<'this>(a0: &'this crate::unnamed::node::CompletedWaits) -> ([u64; 15], u64) { <crate::unnamed::node::CompletedWaits>::times(a0) } };
 const _: () = { fn pin<'this>(a0: &'this crate::unnamed::node::CompletedWaits) -> weir::admin::metrics::HistogramReading { <crate::unnamed::node::CompletedWaits>::histogram(a0) } };
 const _: () = { fn pin() where crate::unnamed::node::CompletedWaits: std::default::Default + std::fmt::Debug + std::marker::Send + std::marker::Sync + std::marker::Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe {} };
+
+// Added by commit f6e9e93f: nothing.

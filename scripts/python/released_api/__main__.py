@@ -51,7 +51,10 @@ def additions(known: str, revision: str, release: dict[str, list[str]]) -> str:
         new = [pin for pin in candidates if f"\n{pin}\n" not in known]
         if new or f"\n// {path}\n" not in known:
             text += "\n".join(["", f"// {path}", *new, ""])
-    return text and f"\n// Added by commit {revision}.\n{text}"
+    heading = f"\n// Added by commit {revision}"
+    if text:
+        return f"{heading}.\n{text}"
+    return "" if heading in known else f"{heading}: nothing.\n"
 
 
 def main(directory: str, revision: str, pins_file: str) -> None:
