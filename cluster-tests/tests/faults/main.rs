@@ -2,10 +2,7 @@
 //!
 //! Use `scripts/faults` to start a run of any length manually.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "it runs real processes for some time, each time with another seed"
-)]
+#![expect(clippy::disallowed_methods, reason = "it runs real processes for some time")]
 
 mod oracle;
 
@@ -16,6 +13,9 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::faults::run::NODE_COUNT;
 use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
+
+/// The seed of the merge check. `scripts/faults` draws another for each run.
+const DEFAULT_SEED: u64 = 0;
 
 /// The default length of a run, slightly longer than is needed to inject every kind of fault.
 const DEFAULT_RUN_MINUTES: f64 = 2.0;
@@ -52,7 +52,7 @@ fn replace_table_in_docs(page: &str, table: &str) {
 #[tokio::test]
 async fn no_random_fault_breaks_a_promise() {
     cluster_tests::require!(Namespaces, FakeTime);
-    let seed: u64 = parse_env_var("WEIR_FAULTS_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let seed: u64 = parse_env_var("WEIR_FAULTS_SEED").unwrap_or(DEFAULT_SEED);
     let time =
         Duration::from_secs_f64(60.0 * parse_env_var("WEIR_FAULTS_MINUTES").unwrap_or(DEFAULT_RUN_MINUTES));
     let written = parse_env_var::<String>("WEIR_FAULTS_PLAN").map(|file| {

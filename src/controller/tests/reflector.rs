@@ -385,8 +385,9 @@ async fn a_kubeconfig_that_cannot_be_used_is_named() {
 
 #[tokio::test]
 async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
-    let seed = StdRng::from_os_rng().random();
-    println!("seed {seed}");
+    // `scripts/test-slow properties` tries other seeds.
+    let seed = std::env::var("PROPTEST_RNG_SEED").map_or(0, |seed| seed.parse().unwrap());
+    println!("PROPTEST_RNG_SEED={seed}");
     let rng = &mut StdRng::seed_from_u64(seed);
     let server = Server::start().await;
     put_sample_objects(&server);
