@@ -111,27 +111,32 @@ impl ListenerSet {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpSocket;
+
     use super::*;
 
     fn build_listener_configs(addresses: &[SocketAddr]) -> Vec<ListenerConfig> {
         addresses.iter().copied().map(ListenerConfig::from).collect()
     }
 
-    /// Returns the loopback and the wildcard address with the same unused port.
-    fn free_addresses() -> [SocketAddr; 2] {
-        let port = TcpListener::bind("0.0.0.0:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
-        [([127, 0, 0, 1], port).into(), ([0, 0, 0, 0], port).into()]
+    /// Returns the loopback and the wildcard address with the same unused port, and a socket that keeps the kernel from assigning
+    /// that port to another test. The socket does not listen, so a listener can still bind the port by its number.
+    fn reserve_addresses() -> ([SocketAddr; 2], TcpSocket) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(([0, 0, 0, 0], 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        (
+            [([127, 0, 0, 1], port).into(), ([0, 0, 0, 0], port).into()],
+            socket,
+        )
     }
 
     #[test]
     fn a_listener_with_an_unchanged_address_is_reused_at_any_position() {
         let bound = ListenerSet::default();
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let [one, _] = free_addresses();
+        let ([one, _], _reserved) = reserve_addresses();
         let first = bound
             .reconcile(&[], &build_listener_configs(&[one, any, any]), 2)
             .unwrap();
@@ -146,7 +151,7 @@ mod tests {
     #[test]
     fn an_address_in_use_is_named_unless_this_process_itself_has_a_part_of_it() {
         let bound = ListenerSet::default();
-        let [narrow, wide] = free_addresses();
+        let ([narrow, wide], _reserved) = reserve_addresses();
         let first = bound
             .reconcile(&[], &build_listener_configs(&[narrow]), 2)
             .unwrap();

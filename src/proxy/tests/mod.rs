@@ -1,4 +1,7 @@
 //! Tests of the whole request path: a proxy in this process, real sockets, scripted upstreams.
+//!
+//! A timeout is shorter than a second only where it must fire. A request that must succeed gets another gateway or route. If the
+//! test is about both outcomes of one setting, that setting is at least a second.
 
 mod access_log;
 mod auth;
@@ -23,8 +26,8 @@ use hyper::body::Body;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{OnceCell, watch};
 use weir_config::Config;
 use weir_core::IdentityHasher;
 use weir_core::decide::Limiter;
@@ -151,10 +154,15 @@ fn proxy_shared_from_config(config: Config, on_due: GossipWaker) -> ProxyShared 
     ProxyShared::new(Arc::new(config), Arc::new(limiter), hasher, on_due)
 }
 
-/// An address that refuses connections: its port was free a moment ago.
+/// Returns an address that refuses connections. Its socket never listens, but stays bound so that no other test gets the port.
 async fn closed_port_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    listener.local_addr().unwrap()
+    static SOCKET: OnceCell<TcpSocket> = OnceCell::const_new();
+    let socket = SOCKET.get_or_init(async || {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket
+    });
+    socket.await.local_addr().unwrap()
 }
 
 /// One end of a raw HTTP/1.1 connection, over TCP or TLS.

@@ -45,7 +45,8 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
             reading.read_exact(&mut start).await.unwrap();
             start
         };
-        let answer = tokio::select! { answer = answer => answer, () = trickle => panic!("no answer") };
+        let answer =
+            tokio::select! { biased; answer = answer => answer, () = trickle => panic!("no answer") };
         assert_eq!(&answer, b"HTTP/1.1 408");
     })
     .await;
@@ -127,9 +128,12 @@ async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_noth
         for takes_little in [false, true] {
             let mut client = gateway.connect().await;
             let port = client.stream.local_addr().unwrap().port();
+            eventually("the kernel lists the socket", async || {
+                has_socket_to_client(&gateway, port)
+            })
+            .await;
             client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
             client.read_head().await.unwrap();
-            assert!(has_socket_to_client(&gateway, port));
             let mut space = [0; 1024];
             let trickle = async {
                 while takes_little && client.stream.read(&mut space).await.is_ok() {
@@ -238,7 +242,7 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
     })
     .await;
     let gateway = start_gateway(
-        "  tunnel_timeout: 200ms\n  keep_alive_timeout: 200ms\n  header_read_timeout: 200ms\n",
+        "  tunnel_timeout: 200ms\n  keep_alive_timeout: 1s\n  header_read_timeout: 1s\n",
         &upstream,
     );
     with_timeout(async {
@@ -258,10 +262,7 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
 #[tokio::test]
 async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely() {
     let upstream = RecordingUpstream::new().await.upstream;
-    let gateway = start_gateway(
-        "  header_read_timeout: 100ms\n  keep_alive_timeout: 3s\n",
-        &upstream,
-    );
+    let gateway = start_gateway("  header_read_timeout: 1s\n  keep_alive_timeout: 4s\n", &upstream);
     let get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
     with_timeout(async {
         let mut kept = gateway.connect().await;

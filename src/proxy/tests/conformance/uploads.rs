@@ -113,7 +113,7 @@ async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
 async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on() {
     let upstream = RecordingUpstream::new().await.upstream;
     let gateway =
-        super::slow_clients::start_gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
+        super::slow_clients::start_gateway("  body_timeout: 1s\n  body_rate_min: 1000\n", &upstream);
     with_timeout(async {
         let (client, _pings) = connect_http2(&gateway).await;
         let (silent, _halted) = start_post(&client, "").await;
@@ -179,7 +179,7 @@ async fn start_upload(gateway: &Gateway, path: &str) -> RawConnection {
 #[tokio::test]
 async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
     let upstream = duplex_upstream().await;
-    let gateway = super::slow_clients::start_gateway("  body_timeout: 200ms\n", &upstream);
+    let gateway = super::slow_clients::start_gateway("  body_timeout: 1s\n", &upstream);
     with_timeout(async {
         let mut http1 = start_upload(&gateway, "/echo").await;
         let (client, _pings) = connect_http2(&gateway).await;
@@ -206,7 +206,7 @@ async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
 async fn an_upstream_may_be_silent_for_as_long_as_the_client_talks() {
     let upstream = duplex_upstream().await;
     let yaml = format!(
-        "upstreams:\n  - name: up\n    targets: [http://{}]\n    idle_timeout: 500ms\n",
+        "upstreams:\n  - name: up\n    targets: [http://{}]\n    idle_timeout: 1s\n",
         upstream.address
     );
     let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));

@@ -11,10 +11,14 @@ const V2_LOCAL_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
 /// Starts a gateway that requires PROXY headers from `trusted`, and limits each client to two requests.
 async fn start_gateway_and_upstream(trusted: &str, more: &str) -> (Gateway, MockUpstream) {
+    start_with_header_timeout(trusted, more, "1m").await
+}
+
+async fn start_with_header_timeout(trusted: &str, more: &str, timeout: &str) -> (Gateway, MockUpstream) {
     let upstream = MockUpstream::spawn_echo().await;
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', proxy_protocol: true{more}}}]\n\
-         proxy: {{workers: 1, trusted_proxies: [{trusted}], header_read_timeout: 300ms}}\n\
+         proxy: {{workers: 1, trusted_proxies: [{trusted}], header_read_timeout: {timeout}}}\n\
          rules: [{{name: r, windows: 2/year}}]\nupstreams: [{{name: up, targets: ['http://{}']}}]\n",
         upstream.address
     );
@@ -124,7 +128,7 @@ async fn the_header_comes_before_tls() {
 }
 
 #[tokio::test]
-async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
+async fn a_connection_without_a_valid_header_is_closed_unanswered() {
     let (gateway, upstream) = start_gateway_and_upstream("127.0.0.1", "").await;
     let long = format!("PROXY UNKNOWN {}", "x".repeat(200));
     with_timeout(async {
@@ -148,6 +152,15 @@ async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
             failed() == refused.len() as u64
         })
         .await;
+    })
+    .await;
+    assert_eq!(upstream.connection_count(), 0);
+}
+
+#[tokio::test]
+async fn a_connection_without_a_whole_header_in_time_is_closed_unanswered() {
+    let (gateway, upstream) = start_with_header_timeout("127.0.0.1", "", "100ms").await;
+    with_timeout(async {
         for begun in ["", "PROXY TCP4 203.0.113.7"] {
             let mut client = gateway.connect().await;
             client.send(begun).await;

@@ -507,7 +507,7 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
 async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
     let authority = TestCa::new();
     authority.issue_to_files("a", &["a.test"]);
-    let bounds = "header_read_timeout: 300ms, connections_max: 1";
+    let bounds = "header_read_timeout: 1s, connections_max: 1";
     let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, bounds).await;
     with_timeout(async {
         for (turn, begun) in ["", "\x16\x03\x01\x02\x00\x01\x00"].into_iter().enumerate() {

@@ -133,7 +133,7 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
     let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start_with_defaults(
         &format!(
-            "proxy:\n  header_read_timeout: 200ms\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
+            "proxy:\n  header_read_timeout: 1s\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
             upstream.address
         ),
         Arc::new(|| Box::pin(std::future::ready(()))),
@@ -156,7 +156,6 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
 
 #[tokio::test]
 async fn each_failure_of_an_upstream_has_its_status() {
-    // Connections to a port that was just released are refused.
     let refusing = closed_port_address().await;
     let hangup = MockUpstream::spawn(|mut peer, _| async move { drop(peer.read_head().await) }).await;
     let garbage = MockUpstream::spawn(|mut peer, _| async move {
@@ -190,8 +189,9 @@ async fn each_failure_of_an_upstream_has_its_status() {
         ),
     ];
     for (target, status, message) in table {
+        let timeout = if status == 504 { "100ms" } else { "1m" };
         let yaml = format!(
-            "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: 300ms\n"
+            "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: {timeout}\n"
         );
         let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         let response =

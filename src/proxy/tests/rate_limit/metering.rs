@@ -154,12 +154,13 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_timeout_costs_at_least_the_hold() {
     let (upstream, _) = llm_upstream().await;
-    let timeouts = "    response_timeout: 200ms\n    idle_timeout: 200ms\n";
-    let (gateway, lines) = start_with_access_log(
-        upstream.address,
-        &(timeouts.to_owned() + &rule_yaml_with_hits("{usage: tokens, all: 500}")),
-    );
-    for (path, awaited) in [("/hang", "\r\n\r\n"), ("/stall", "the end")] {
+    let rule = rule_yaml_with_hits("{usage: tokens, all: 500}");
+    for (timeout, path, awaited) in [
+        ("response_timeout", "/hang", "\r\n\r\n"),
+        ("idle_timeout", "/stall", "the end"),
+    ] {
+        let (gateway, lines) =
+            start_with_access_log(upstream.address, &format!("    {timeout}: 200ms\n{rule}"));
         let line = request_and_read_log(&gateway, &lines, path, awaited).await;
         assert_eq!(
             (&line["cost"]["r"], &line["estimated"]),

@@ -158,12 +158,13 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
         }
     })
     .await;
-    let routes = "routes:\n  - {name: short, path: /short, upstream: up, response_timeout: 100ms}\n  \
-                  - {name: whole, path: /whole, upstream: up, total_timeout: 100ms}\n  \
+    let routes = "routes:\n  - {name: short, path: /short, upstream: lenient, response_timeout: 100ms}\n  \
+                  - {name: whole, path: /whole, upstream: lenient, total_timeout: 100ms}\n  \
                   - {name: patient, path: /patient, upstream: up, response_timeout: 0s, total_timeout: 0s}\n";
     let target = format!("http://{}", upstream.address);
     let gateway = start_gateway_from_yaml(&format!(
-        "upstreams:\n  - {{name: up, targets: ['{target}'], response_timeout: 200ms, total_timeout: 300ms}}\n{routes}"
+        "upstreams:\n  - {{name: up, targets: ['{target}'], response_timeout: 200ms, total_timeout: 300ms}}\n  \
+         - {{name: lenient, targets: ['{target}'], response_timeout: 1m, total_timeout: 1m}}\n{routes}"
     ));
     let ask = async |path: &str| {
         gateway

@@ -39,8 +39,9 @@ async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
     ];
     for (request, rest, ejections, (broken, overdue)) in table {
         let targets = format!("['http://{}', 'http://{}']", one.address, other.address);
+        let timeout = if overdue > 0 { "100ms" } else { "1m" };
         let yaml = format!(
-            "upstreams:\n  - name: up\n    targets: {targets}\n    idle_timeout: 100ms\n    ejection: {{failures: 1}}\n"
+            "upstreams:\n  - name: up\n    targets: {targets}\n    idle_timeout: {timeout}\n    ejection: {{failures: 1}}\n"
         );
         let gateway = Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         with_timeout(async {

@@ -381,7 +381,7 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
         }
     })
     .await;
-    let gateway = server.start_gateway("    response_timeout: 200ms\n    idle_timeout: 1m\n");
+    let gateway = server.start_gateway("    response_timeout: 1s\n    idle_timeout: 1m\n");
     with_timeout(async {
         let hang = "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n";
         // The first request completes the initial exchange of frames on the connection.

@@ -344,7 +344,7 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
         peer.fill_read_buffer().await;
     })
     .await;
-    let gateway = start_with_upstream(&upstream, "    total_timeout: 300ms\n");
+    let gateway = start_with_upstream(&upstream, "    total_timeout: 1s\n");
     with_timeout(async {
         let response = gateway.send_request(GET).await;
         assert_eq!(response.status(), 504);
