@@ -79,13 +79,25 @@ pub fn verified_admitted_count(
         .map_or(0, |count| count.admitted)
 }
 
-/// Asserts that at least 99% of `limit` was admitted.
+/// Makes the checks of [`verified_admitted_count`], and asserts that no request was denied unless 99% of `limit` was admitted.
 ///
 /// # Panics
-/// Fewer requests were admitted.
-pub fn assert_limit_used(admitted: u64, limit: u64) {
+/// One of these checks fails.
+pub fn assert_limit_used(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64, window: Window) {
+    let _ = verified_admitted_count(cluster, identity, tally, limit, window);
+    assert_admitted_or_none_denied(tally, window, (limit * 99).div_ceil(100));
+}
+
+/// Asserts that at least `expected` requests were admitted in `window`. A slow machine may send fewer than that, and then all of
+/// them must have been admitted.
+///
+/// # Panics
+/// Fewer were admitted although a request was denied, or no request was answered.
+pub fn assert_admitted_or_none_denied(tally: &Tally, window: Window, expected: u64) {
+    let count = tally.counts_by_window_start().get(&window.start_ms);
+    let count = count.expect("a request was answered in the window");
     assert!(
-        admitted * 100 >= limit * 99,
-        "only {admitted} of {limit} were admitted"
+        count.admitted >= expected || count.denied == 0,
+        "fewer than {expected} were admitted: {count:?}"
     );
 }

@@ -63,6 +63,24 @@ fn run_for(world: &mut World, time: Duration) {
     world.run_until(until).expect("no more than the limit");
 }
 
+/// Nodes that start within the tolerated skew before a window have no share of it, so they must wait for the following one.
+#[test]
+fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_windows() {
+    for lead_ms in [0, 100, 400, 600, 5_000] {
+        for seed in 0..10 {
+            let mut config = WorldConfig::quiet(3, vec![build_rule(&["20/10s"])], SyncMode::Bounded);
+            config.starts_at = UnixMillis(config.starts_at.0.next_multiple_of(10_000) - lead_ms);
+            config.detection = (Duration::from_millis(20), Duration::from_millis(200));
+            config.bounded.insert(BoundedWorldConfig::default()).roster.skew = Duration::from_millis(500);
+            let mut world = World::new(config, seed);
+            // The three requests take the rest of the twelve seconds.
+            run_for(&mut world, Duration::from_millis(11_900));
+            let admitted = [0, 1, 2].map(|node| send_requests(&mut world, node, 1));
+            assert_eq!(admitted, [1; 3], "{lead_ms} ms before a window, seed {seed}");
+        }
+    }
+}
+
 #[test]
 fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
     const SECOND: Duration = Duration::from_secs(1);

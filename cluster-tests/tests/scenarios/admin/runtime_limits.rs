@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{
-    self, RECOVERY_WINDOWS_MAX, assert_limit_used, verified_admitted_count,
-};
+use cluster_tests::cluster::bounded::{self, RECOVERY_WINDOWS_MAX, assert_limit_used};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 
@@ -157,10 +155,7 @@ async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_a
         let client = format!("client of {limit}");
         let tally = Flood::new(&client, cluster.proxy_addresses(), window);
         let tally = tally.request_pause(Duration::from_millis(10)).run().await;
-        assert_limit_used(
-            verified_admitted_count(&cluster, &client, &tally, limit, window),
-            limit,
-        );
+        assert_limit_used(&cluster, &client, &tally, limit, window);
     }
 }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use cluster_tests::cluster::await_peers;
 use cluster_tests::cluster::bounded::{
-    RECOVERY_WINDOWS_MAX, assert_limit_used, bounded_cluster_builder, verified_admitted_count,
+    RECOVERY_WINDOWS_MAX, assert_admitted_or_none_denied, assert_limit_used, bounded_cluster_builder,
+    verified_admitted_count,
 };
 use cluster_tests::{Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 
@@ -29,21 +30,15 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
     cluster.nodes[2].await_ready().await;
     let tally = load.await.expect("the load does not panic");
     // Only the tokens of the crashed node are lost.
-    let admitted = verified_admitted_count(&cluster, "crash", &tally, HIT_LIMIT, window);
-    assert!(
-        admitted >= HIT_LIMIT * 6 / 10,
-        "two thirds are shares of others: {admitted}"
-    );
+    let _ = verified_admitted_count(&cluster, "crash", &tally, HIT_LIMIT, window);
+    assert_admitted_or_none_denied(&tally, window, HIT_LIMIT * 6 / 10);
 
     let window = cluster
         .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
         .await
         .next();
     let tally = build_flood(&cluster, "afterwards", window).run().await;
-    assert_limit_used(
-        verified_admitted_count(&cluster, "afterwards", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "afterwards", &tally, HIT_LIMIT, window);
 }
 
 #[tokio::test]
@@ -75,10 +70,7 @@ async fn run_partition_scenario(nodes: usize, islands: &[&[usize]]) {
     cluster.network().partition(islands);
     let tally = load.await.expect("the load does not panic");
     // Each side of the partition has clients that use up its tokens.
-    assert_limit_used(
-        verified_admitted_count(&cluster, "cut", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "cut", &tally, HIT_LIMIT, window);
     for island in islands {
         for &index in *island {
             let others = island.iter().filter(|other| **other != index);
@@ -99,10 +91,7 @@ async fn run_partition_scenario(nodes: usize, islands: &[&[usize]]) {
         .await
         .next();
     let tally: Tally = build_flood(&cluster, "healed", window).run().await;
-    assert_limit_used(
-        verified_admitted_count(&cluster, "healed", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "healed", &tally, HIT_LIMIT, window);
 }
 
 /// Builds a flood that sends several times the limit to all nodes until `window` is nearly over.

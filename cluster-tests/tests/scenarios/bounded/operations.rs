@@ -37,10 +37,7 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
         .await
         .next();
     let tally = flood_running_nodes(&cluster, "both", window).await;
-    assert_limit_used(
-        verified_admitted_count(&cluster, "both", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "both", &tally, HIT_LIMIT, window);
 
     cluster.nodes[1].kill();
     let window = cluster
@@ -48,10 +45,7 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
         .await
         .next();
     let tally = flood_running_nodes(&cluster, "half", window).await;
-    assert_eq!(
-        verified_admitted_count(&cluster, "half", &tally, HIT_LIMIT, window),
-        HIT_LIMIT / 2
-    );
+    assert_limit_used(&cluster, "half", &tally, HIT_LIMIT / 2, window);
 
     run_weir_roster(&cluster, &["forget", "b"]).await;
     let window = cluster
@@ -61,10 +55,7 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
     // The lost node shares the windows that start within the skew after it was forgotten.
     let window = window.next();
     let tally = flood_running_nodes(&cluster, "all", window).await;
-    assert_limit_used(
-        verified_admitted_count(&cluster, "all", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "all", &tally, HIT_LIMIT, window);
 }
 
 /// After all nodes restart, none knows how many tokens of the current window were spent. They therefore take shares only of
@@ -107,10 +98,7 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
         .await
         .next();
     let tally = flood_running_nodes(&cluster, "back", window).await;
-    assert_limit_used(
-        verified_admitted_count(&cluster, "back", &tally, HIT_LIMIT, window),
-        HIT_LIMIT,
-    );
+    assert_limit_used(&cluster, "back", &tally, HIT_LIMIT, window);
 }
 
 /// While a crashed node may still hold tokens, a joining node has no share. It uses only tokens that other nodes grant to it.

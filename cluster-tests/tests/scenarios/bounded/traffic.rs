@@ -15,8 +15,7 @@ use rand::{Rng as _, SeedableRng as _};
 const WINDOW: Duration = Duration::from_secs(6);
 const LIMIT: u64 = 100;
 
-/// The number of requests to send. It is thirty times the limit, so that even a busy machine uses up the limit within one
-/// window.
+/// The number of requests to send. It is thirty times the limit, so that every node runs out of tokens.
 const OFFERED_REQUEST_COUNT: usize = 3_000;
 
 /// The burst begins in the first millisecond of the window, before any node has determined its share.
@@ -24,20 +23,14 @@ const OFFERED_REQUEST_COUNT: usize = 3_000;
 async fn a_burst_at_the_start_of_a_window_over_all_nodes_is_admitted_up_to_the_limit() {
     let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
     let nodes = cluster.proxy_addresses();
-    assert_limit_used(
-        flood_and_count_admitted(&cluster, LIMIT, "burst", nodes, 120, OFFERED_REQUEST_COUNT).await,
-        LIMIT,
-    );
+    assert_flood_uses_limit(&cluster, LIMIT, "burst", nodes, 120, OFFERED_REQUEST_COUNT).await;
 }
 
 #[tokio::test]
 async fn the_whole_limit_is_there_for_whoever_asks_one_node_only() {
     let cluster = bounded_cluster_builder(LIMIT, WINDOW).start().await;
     let one = cluster.proxy_addresses()[..1].to_vec();
-    assert_limit_used(
-        flood_and_count_admitted(&cluster, LIMIT, "loyal", one, 6, OFFERED_REQUEST_COUNT).await,
-        LIMIT,
-    );
+    assert_flood_uses_limit(&cluster, LIMIT, "loyal", one, 6, OFFERED_REQUEST_COUNT).await;
 }
 
 /// Workers decide while the gossip thread applies the grants, which the simulator cannot show.
@@ -64,10 +57,7 @@ async fn skewed_traffic_is_admitted_up_to_the_limit() {
         panic!("three nodes");
     };
     let skewed = vec![a, b, a, c, a, b, a];
-    assert_limit_used(
-        flood_and_count_admitted(&cluster, LIMIT, "skewed", skewed, 14, OFFERED_REQUEST_COUNT).await,
-        LIMIT,
-    );
+    assert_flood_uses_limit(&cluster, LIMIT, "skewed", skewed, 14, OFFERED_REQUEST_COUNT).await;
 }
 
 /// Ten nodes admit the whole limit under three distributions of requests: uniform, Zipf, and all on one node.
@@ -88,10 +78,7 @@ async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     let by_rank = by_rank.collect();
     let one = vec![even[9]];
     for (identity, nodes) in [("even", even), ("by rank", by_rank), ("one", one)] {
-        assert_limit_used(
-            flood_and_count_admitted(&cluster, LIMIT, identity, nodes, 30, 4_000).await,
-            LIMIT,
-        );
+        assert_flood_uses_limit(&cluster, LIMIT, identity, nodes, 30, 4_000).await;
     }
 }
 
@@ -148,16 +135,15 @@ async fn what_was_spent_elsewhere_is_denied_everywhere() {
     }
 }
 
-/// Sends `requests` requests over `clients` connections to `nodes`, beginning at the start of a window. Returns the number
-/// admitted.
-async fn flood_and_count_admitted(
+/// Sends `requests` requests over `clients` connections to `nodes`, beginning at the start of a window.
+async fn assert_flood_uses_limit(
     cluster: &Cluster,
     limit: u64,
     identity: &str,
     nodes: Vec<SocketAddr>,
     clients: usize,
     requests: usize,
-) -> u64 {
+) {
     let window = cluster
         .await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX)
         .await
@@ -166,7 +152,7 @@ async fn flood_and_count_admitted(
         .client_count(clients)
         .requests_max(requests);
     let tally = flood.run().await;
-    verified_admitted_count(cluster, identity, &tally, limit, window)
+    assert_limit_used(cluster, identity, &tally, limit, window);
 }
 
 /// Sends one request to each node index in `order`, sequentially.
