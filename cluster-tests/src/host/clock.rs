@@ -41,6 +41,15 @@ impl Window {
         }
     }
 
+    /// Waits for the next window of `length` if the current one has less than `needed` left. Prefer a limit per year, which needs
+    /// no wait, unless the test depends on the length.
+    pub async fn await_time_left(length: Duration, needed: Duration) {
+        let window = Self::current(length);
+        if Duration::from_millis(window.remaining_ms()) < needed {
+            window.next().await_start().await;
+        }
+    }
+
     /// Returns the following window.
     #[must_use]
     pub fn next(self) -> Self {

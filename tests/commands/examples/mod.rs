@@ -15,13 +15,19 @@ mod upstream;
 use std::net::Ipv4Addr;
 use std::thread;
 
-use gateway::{Gateway, early_in_a_minute};
+use gateway::Gateway;
 
 const APP: &str = "127.0.0.1:9000";
 
 /// Starts `example` in front of one upstream server, which is named `app`.
 fn run(example: &str) -> Gateway {
     Gateway::run(example, &[(APP, &upstream::start("app").to_string())], &[])
+}
+
+/// Like [`run`], with the limits per `period` changed to limits per year, so that no window ends during the test.
+fn run_yearly(example: &str, period: &str) -> Gateway {
+    let app = upstream::start("app").to_string();
+    Gateway::run(example, &[(APP, &app), (&format!("/{period}"), "/year")], &[])
 }
 
 #[test]
@@ -36,6 +42,7 @@ fn three_nodes_admit_one_limit_together() {
     let replaced = [
         ("10.0.1.1:9000", app.as_str()),
         ("10.0.1.2:9000", &app),
+        ("100/minute, 2000/hour", "100/year"),
         ("/etc/weir/gossip.key", key.path().to_str().unwrap()),
     ];
     let first = Gateway::run(
@@ -47,7 +54,6 @@ fn three_nodes_admit_one_limit_together() {
     let join = |id: &str| Gateway::run("three-nodes.yaml", &replaced, &["--node-id", id, "--seed", &seed]);
     let nodes = [join("b"), join("c"), first];
     nodes.iter().for_each(|node| node.has_peers(2));
-    early_in_a_minute();
     let admitted = (0..120)
         .filter(|turn| nodes[turn % 3].ask("GET /", &[]).status == 200)
         .count();
@@ -81,8 +87,7 @@ fn a_queue_delays_a_burst_instead_of_denying_it() {
 
 #[test]
 fn a_burst_is_cut_off_while_the_sustained_limit_has_room() {
-    let gateway = run("burst.yaml");
-    early_in_a_minute();
+    let gateway = run_yearly("burst.yaml", "minute");
     let answers = thread::scope(|scope| {
         let clients: Vec<_> = (0..40)
             .map(|_| scope.spawn(|| gateway.ask("GET /", &[])))
@@ -101,18 +106,14 @@ fn a_burst_is_cut_off_while_the_sustained_limit_has_room() {
         Some("0"),
         "{denied:?}"
     );
-    assert_ne!(
-        denied.header("x-ratelimit-remaining-minute"),
-        Some("0"),
-        "{denied:?}"
-    );
+    let sustained = denied.header("x-ratelimit-remaining-year");
+    assert!(sustained.is_some_and(|left| left != "0"), "{denied:?}");
     assert_eq!(denied.header("retry-after"), Some("1"), "{denied:?}");
 }
 
 #[test]
 fn an_expensive_call_has_a_limit_of_its_own() {
-    let gateway = run("by-route.yaml");
-    early_in_a_minute();
+    let gateway = run_yearly("by-route.yaml", "minute");
     assert_eq!(
         gateway.statuses(4, "POST /reports", &["Content-Length: 0"]),
         [200, 200, 200, 429]
@@ -163,7 +164,7 @@ fn a_quota_is_counted_by_customer_and_month() {
 
 #[test]
 fn a_path_counts_by_itself_and_one_that_is_expensive_has_a_limit_of_its_own() {
-    let gateway = run("paths.yaml");
+    let gateway = run_yearly("paths.yaml", "hour");
     let statuses = |path: &str, count: usize| gateway.statuses(count, &format!("GET {path}"), &[]);
     assert_eq!(statuses("/a", 6), [200, 200, 200, 200, 200, 429]);
     assert_eq!(statuses("/b", 1), [200]);
@@ -178,20 +179,18 @@ fn a_path_counts_by_itself_and_one_that_is_expensive_has_a_limit_of_its_own() {
 
 #[test]
 fn a_limit_that_is_raised_while_the_node_runs_leaves_the_counts_as_they_are() {
-    let gateway = run("minimal.yaml");
-    early_in_a_minute();
+    let gateway = run_yearly("minimal.yaml", "minute");
     assert_eq!(gateway.statuses(6, "GET /", &[]), [200, 200, 200, 200, 200, 429]);
-    gateway.weir(&["limits", "set", "per-client", "8/minute"]);
+    gateway.weir(&["limits", "set", "per-client", "8/year"]);
     assert_eq!(gateway.statuses(4, "GET /", &[]), [200, 200, 200, 429]);
     gateway.weir(&["limits", "unset", "per-client"]);
     let denied = gateway.ask("GET /", &[]);
-    assert_eq!(denied.header("x-ratelimit-limit-minute"), Some("5"), "{denied:?}");
+    assert_eq!(denied.header("x-ratelimit-limit-year"), Some("5"), "{denied:?}");
 }
 
 #[test]
 fn a_client_that_is_reset_starts_anew_and_nobody_else() {
-    let gateway = run("minimal.yaml");
-    early_in_a_minute();
+    let gateway = run_yearly("minimal.yaml", "minute");
     let clients = [Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2)];
     let statuses = || clients.map(|client| gateway.ask_from(client, "GET /", &[]).status);
     for _ in 0..5 {
@@ -212,6 +211,7 @@ fn what_is_left_of_a_quota_is_left_after_a_restart_of_the_only_node() {
     let app = upstream::start("app").to_string();
     let replaced = [
         (APP, app.as_str()),
+        ("1000/day", "1000/year"),
         ("/tmp/weir.counts", counts.to_str().unwrap()),
     ];
     let start = || {
@@ -222,6 +222,6 @@ fn what_is_left_of_a_quota_is_left_after_a_restart_of_the_only_node() {
     assert_eq!(node.statuses(3, "GET /", &[]), [200; 3]);
     node.stop();
     let answer = start().ask("GET /", &[]);
-    let left = answer.header("x-ratelimit-remaining-day");
+    let left = answer.header("x-ratelimit-remaining-year");
     assert_eq!(left, Some("996"), "{answer:?}");
 }

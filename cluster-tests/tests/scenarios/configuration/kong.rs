@@ -1,10 +1,9 @@
 //! The migration in `docs/from-kong.md`: a Kong file runs on three nodes.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use cluster_tests::http_client::fetch;
-use cluster_tests::{Cluster, DEADLINE, HttpResponse, Window, binary, wait_until};
+use cluster_tests::{Cluster, DEADLINE, HttpResponse, binary, wait_until};
 use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -12,14 +11,9 @@ use tokio::net::TcpStream;
 const KONG_EXAMPLE_YAML: &str = include_str!("../../../../docs/examples/kong.yml");
 const CONVERTED_KONG_YAML: &str = include_str!("../../../../docs/examples/from-kong.yaml");
 
-/// The time that must remain in the current minute, so that the whole test falls in one window.
-const TEST_TIME_BUDGET_MS: u64 = 25_000;
-
-async fn await_window_with_time_left() {
-    let minute = Window::current(Duration::from_secs(60));
-    if minute.remaining_ms() < TEST_TIME_BUDGET_MS {
-        minute.next().await_start().await;
-    }
+/// Returns the tutorial's file with limits per year, so that no window ends during a test.
+fn yearly_example() -> String {
+    KONG_EXAMPLE_YAML.replace("minute: 5", "year: 5")
 }
 
 /// Sends `count` requests for `path` round robin over the nodes. If `rule` is given, waits after each request until every node
@@ -77,8 +71,7 @@ fn header_value<'a>(answer: &'a HttpResponse, name: &str) -> Option<&'a str> {
 
 #[tokio::test]
 async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis() {
-    let cluster = Cluster::with_kong_config(KONG_EXAMPLE_YAML).start().await;
-    await_window_with_time_left().await;
+    let cluster = Cluster::with_kong_config(&yearly_example()).start().await;
 
     let local = get_round_robin(&cluster, "/foo/headers", 20, None).await;
     assert_eq!(admitted_count(&local), 15, "5 on each node");
@@ -88,8 +81,8 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
 
     let (first, last) = (&shared[0], &shared[19]);
     for (name, value) in [
-        ("x-ratelimit-limit-minute", "5"),
-        ("x-ratelimit-remaining-minute", "4"),
+        ("x-ratelimit-limit-year", "5"),
+        ("x-ratelimit-remaining-year", "4"),
         ("ratelimit-limit", "5"),
         ("ratelimit-remaining", "4"),
         ("demo", "injected-by-kong"),
@@ -103,7 +96,7 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
     );
 
     assert_eq!(last.status, StatusCode::TOO_MANY_REQUESTS);
-    assert_eq!(header_value(last, "x-ratelimit-remaining-minute"), Some("0"));
+    assert_eq!(header_value(last, "x-ratelimit-remaining-year"), Some("0"));
     assert_eq!(
         header_value(last, "retry-after"),
         header_value(last, "ratelimit-reset")
@@ -121,7 +114,7 @@ async fn kongs_tutorial_lets_15_through_by_local_policy_and_5_where_it_had_redis
 
     let written = fetch_raw_response(cluster.nodes[0].proxy_address(), "/foo").await;
     for line in [
-        "X-RateLimit-Limit-Minute: 5",
+        "X-RateLimit-Limit-Year: 5",
         "RateLimit-Remaining: 0",
         "Retry-After: ",
         "demo: injected-by-kong",
@@ -178,15 +171,14 @@ fn a_converted_file_refers_to_secrets_and_escapes_literal_text() {
 
 #[tokio::test]
 async fn the_flag_replaces_the_policy_and_a_changed_file_is_taken_up() {
-    let mut cluster = Cluster::with_kong_config(KONG_EXAMPLE_YAML)
+    let mut cluster = Cluster::with_kong_config(&yearly_example())
         .args(&["--sync-mode", "gossip"])
         .start()
         .await;
-    await_window_with_time_left().await;
     let shared = get_round_robin(&cluster, "/foo", 9, Some("foo")).await;
     assert_eq!(admitted_count(&shared), 5);
 
-    cluster.write_kong_config(&KONG_EXAMPLE_YAML.replace("paths: [/foo]", "paths: [/bar]"));
+    cluster.write_kong_config(&yearly_example().replace("paths: [/foo]", "paths: [/bar]"));
     let node = &mut cluster.nodes[0];
     node.reload();
     wait_until("the new path is served", DEADLINE, async || {

@@ -1,6 +1,7 @@
 //! Pods discover each other through a real DNS server, regardless of when and in what form the records appear.
 //!
-//! The tests print the measurements for `benches/README.md`. The assertions allow ten times as long, for busy machines.
+//! The tests print the measurements for `benches/README.md`. Each wait for peers fails after `DEADLINE`, which is half the minute
+//! that chitchat would need without Weir's own peer discovery.
 
 #![expect(
     clippy::disallowed_methods,
@@ -14,11 +15,8 @@ use cluster_tests::clients::failover::fetch_total_hits;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::discovery::dns_server::NameServer;
 use cluster_tests::discovery::pods::{HEADLESS_SERVICE_NAME, IpFamily, PodSettings};
-use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
+use cluster_tests::{Client, DEADLINE, Network, Node, Pods, wait_until};
 use hyper::StatusCode;
-
-/// The timeout for each wait in these tests. Without Weir's own peer discovery, chitchat would need a minute.
-const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// In some containers, `resolv.conf` is written only after the start, and it may change later.
 #[tokio::test]
@@ -133,7 +131,6 @@ async fn pods_that_start_at_once_see_each_other_at_once() {
         pods.start(0..count);
         let took = pods.await_peers(&all, started).await;
         println!("FIGURE {count} pods listed at boot: see each other {took:.2?} after the first was started");
-        assert!(took < DISCOVERY_TIMEOUT);
         for pod in &mut pods.nodes {
             pod.await_ready().await;
         }
@@ -182,7 +179,6 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
     pods.publish_in_dns(0..3);
     let took = pods.await_peers(&[0, 1, 2], Instant::now()).await;
     println!("FIGURE records late: 3 pods see each other {took:.2?} after their records appear");
-    assert!(took < DISCOVERY_TIMEOUT);
 }
 
 /// Simulates managed clusters, where CoreDNS caches responses for 30 seconds, including responses that list no pods.
@@ -249,7 +245,6 @@ async fn islands_merge_once_dns_shows_both() {
     pods.network.heal();
     let took = pods.await_peers(&[0, 1, 2, 3, 4, 5], Instant::now()).await;
     println!("FIGURE islands: two clusters of 3 are one {took:.2?} after DNS shows both");
-    assert!(took < DISCOVERY_TIMEOUT);
     wait_until("the counts of both are one", DEADLINE, async || {
         match client.get(&pods.nodes[5]).await.remaining_hits() {
             Some(remaining) if remaining < 1_000 - 3 => Ok(()),
@@ -294,16 +289,15 @@ async fn the_example_of_a_headless_service_is_one_limit_for_all_pods() {
     cluster_tests::require!(Namespaces, DnsServer);
     let mut pods = Pods::create_unstarted(3, PodSettings::default()).await;
     let upstream = format!("http://{}", pods.upstream.address());
-    pods.use_example_config("headless-service.yaml", &[("http://app:80", &upstream)]);
+    pods.use_example_config(
+        "headless-service.yaml",
+        &[("http://app:80", &upstream), ("5/minute", "5/year")],
+    );
     pods.publish_in_dns(0..3);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.nodes {
         pod.await_ready().await;
-    }
-    let minute = Window::current(Duration::from_secs(60));
-    if minute.remaining_ms() < 15_000 {
-        minute.next().await_start().await;
     }
     assert_shared_limit_of_five(&pods).await;
 }

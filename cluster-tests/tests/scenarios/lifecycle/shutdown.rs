@@ -82,10 +82,7 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
 async fn a_node_that_leaves_hands_over_every_count() {
     // In windows of an hour or more, small counts are sent after five seconds anyway.
     let mut cluster = Cluster::with_limit(1_000).rate_limit(1_000, "30m").start().await;
-    let window = Window::current(Duration::from_secs(30 * 60));
-    if window.remaining_ms() < 60_000 {
-        window.next().await_start().await;
-    }
+    Window::await_time_left(Duration::from_mins(30), Duration::from_mins(1)).await;
     let mut clients: Vec<Client> = (0..200).map(|n| Client::new(format!("client {n}"))).collect();
     for client in &mut clients {
         assert_eq!(

@@ -78,10 +78,8 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
         })
         .await;
     }
-    let window = Window::current(Duration::from_secs(3600));
-    if window.remaining_ms() < 10_000 {
-        window.next().await_start().await;
-    }
+    // The limit is part of the example's code.
+    Window::await_time_left(Duration::from_hours(1), Duration::from_secs(10)).await;
 
     let mut statuses = Vec::new();
     for address in addresses.into_iter().cycle().take(18) {
