@@ -44,17 +44,14 @@ fn main() -> io::Result<()> {
     let frames = cluster.captured();
     let folder = root.join(format!("cluster-tests/frames/v{FRAME_VERSION}"));
     let corpus = root.join("fuzz/corpus");
-    for (name, bytes, frame) in &frames {
-        let text = serde_json::to_string_pretty(&describe::describe(frame))?;
-        write_new(&folder.join(format!("{name}.bin")), bytes)?;
-        write_new(
-            &folder.join(format!("{name}.json")),
-            format!("{text}\n").as_bytes(),
-        )?;
-        write_new(
-            &corpus.join("frame").join(format!("v{FRAME_VERSION}-{name}")),
-            bytes,
-        )?;
+    if !folder.exists() {
+        let mut lines = Vec::new();
+        for (name, bytes, frame) in &frames {
+            write_new(&folder.join(format!("{name}.bin")), bytes)?;
+            lines.push(format!("\"{name}\":{}", describe::describe(frame)));
+        }
+        let contents = format!("{{\n{}\n}}\n", lines.join(",\n"));
+        write_new(&folder.with_extension("json"), contents.as_bytes())?;
     }
     for (name, session) in cluster.sessions {
         write_new(&corpus.join("replication").join(name), &session)?;

@@ -14,13 +14,14 @@ use weir_core::gossip::codec::{
     encode_as,
 };
 
+fn folder(version: u8) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("cluster-tests/frames/v{version}"))
+}
+
 fn captured(version: u8) -> Vec<(PathBuf, Vec<u8>)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folder = root.join(format!("cluster-tests/frames/v{version}"));
-    let mut frames: Vec<_> = fs::read_dir(&folder)
+    let mut frames: Vec<_> = fs::read_dir(folder(version))
         .expect("every version has its captures")
         .map(|entry| entry.expect("readable").path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "bin"))
         .map(|path| (path.clone(), fs::read(path).expect("readable")))
         .collect();
     frames.sort();
@@ -37,18 +38,20 @@ fn versions() -> impl Iterator<Item = u8> {
 
 #[test]
 fn every_captured_frame_still_says_what_it_said() {
-    for (version, (path, bytes)) in versions().flat_map(|v| captured(v).into_iter().map(move |c| (v, c))) {
-        assert_eq!(bytes.first(), Some(&version), "{}", path.display());
-        let frame = expect_frame(&path, &bytes);
-        let said = fs::read_to_string(path.with_extension("json")).expect("each capture has its text");
-        let said: serde_json::Value = serde_json::from_str(&said).expect("JSON");
-        assert_eq!(describe(&frame), said, "{}", path.display());
-        assert_eq!(
-            expect_frame(&path, &encode_as(&frame, version).expect("it came as one")),
-            frame,
-            "{}",
-            path.display()
-        );
+    for version in versions() {
+        let contents = fs::read(folder(version).with_extension("json")).expect("readable");
+        let contents: serde_json::Value = serde_json::from_slice(&contents).expect("JSON");
+        for (path, bytes) in captured(version) {
+            let name = path
+                .file_stem()
+                .and_then(|name| name.to_str())
+                .expect("a plain name");
+            assert_eq!(bytes.first(), Some(&version), "{}", path.display());
+            let frame = expect_frame(&path, &bytes);
+            assert_eq!(describe(&frame), contents[name], "{}", path.display());
+            let encoded = encode_as(&frame, version).expect("it came as one");
+            assert_eq!(expect_frame(&path, &encoded), frame, "{}", path.display());
+        }
     }
 }
 

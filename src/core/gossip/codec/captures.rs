@@ -1,12 +1,12 @@
 //! Decodes frames of versions 4 and 5 that released nodes sent to each other. `tests/commands/frames.rs` covers versions 1 to 3.
 //!
-//! Each capture has a JSON file with its fields, named as in `docs/internals/protocol.md`. Neither file may change.
+//! A JSON file beside each folder has the fields of its captures, named as in `docs/internals/protocol.md`. Neither may change.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use weir_rules::RowKey;
 
 use super::{
@@ -29,17 +29,14 @@ macro_rules! fields {
 pub(crate) fn load_frame_captures(folder: &str) -> Vec<(String, Vec<u8>, Value)> {
     let directory =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../cluster-tests/frames/{folder}"));
-    let paths = fs::read_dir(directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let capture = |path: std::path::PathBuf| {
-        let fields = serde_json::from_slice(&fs::read(path.with_extension("json")).unwrap()).unwrap();
-        (path.display().to_string(), fs::read(path).unwrap(), fields)
-    };
-    paths
-        .filter(|path| path.extension() == Some("bin".as_ref()))
-        .map(capture)
-        .collect()
+    let contents = fs::read(directory.with_extension("json")).unwrap();
+    let contents: Map<String, Value> = serde_json::from_slice(&contents).unwrap();
+    assert_eq!(contents.len(), fs::read_dir(&directory).unwrap().count());
+    let captures = contents.into_iter().map(|(name, fields)| {
+        let bytes = fs::read(directory.join(format!("{name}.bin"))).unwrap();
+        (name, bytes, fields)
+    });
+    captures.collect()
 }
 
 fn describe_sender(sender: &ReplicaId) -> Value {
