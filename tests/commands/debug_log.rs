@@ -1,24 +1,15 @@
 //! The debug log of a running node explains each request, contains no secrets, and follows a reloaded filter.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a process test: it waits by a real clock, and panics when a step fails"
-)]
+#![expect(clippy::unwrap_used, reason = "a process test: it panics when a step fails")]
 
-use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::thread;
-use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-/// The timeout for each wait. It expires only if the node hangs.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::node::{Node, exchange, wait_until};
 
 /// A substring of every secret in these tests.
 const SECRET: &str = "hush";
@@ -28,7 +19,6 @@ const CONFIG: &str = "
 node_id: a
 listen: 127.0.0.1:0
 admin: {listen: 127.0.0.1:0}
-cluster: {gossip: 127.0.0.1:0}
 proxy: {workers: 1}
 ratelimit:
   listen: 127.0.0.1:0
@@ -51,43 +41,21 @@ rules:
 
 const ALICE: &str = "X-Api-Key: alice-paid-key\r\n";
 
-struct Node {
-    process: Child,
-    directory: TempDir,
+/// A node with [`CONFIG`].
+struct LoggingNode {
+    node: Node,
     config: String,
-    listen: SocketAddr,
     service: SocketAddr,
 }
 
-impl Node {
+impl LoggingNode {
     /// Starts a node with the given `log` section.
     fn start(log: &str) -> Self {
-        let directory = TempDir::new().unwrap();
         let config = CONFIG.replace("UPSTREAM", &upstream().to_string());
-        let path = directory.path().join("weir.yaml");
-        fs::write(&path, format!("{config}log: {log}\n")).unwrap();
-        let log_path = directory.path().join("log");
-        let mut process = Command::new(env!("CARGO_BIN_EXE_weir"))
-            .args(["run", "--config"])
-            .arg(path)
-            .env_clear()
-            .stdout(Stdio::piped())
-            .stderr(fs::File::create(&log_path).unwrap())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        let stdout = process.stdout.as_mut().unwrap();
-        BufReader::new(stdout).read_line(&mut line).unwrap();
-        assert!(!line.is_empty(), "{}", fs::read_to_string(log_path).unwrap());
-        let address_after = |prefix: &str| {
-            let (_, rest) = line.split_once(prefix).unwrap();
-            rest.split(',').next().unwrap().parse().unwrap()
-        };
+        let node = Node::with(format!("{config}log: {log}\n"), &[]);
         Self {
-            listen: address_after("listening on http://"),
-            service: address_after("ratelimit "),
-            process,
-            directory,
+            service: node.address_after("ratelimit "),
+            node,
             config,
         }
     }
@@ -99,24 +67,21 @@ impl Node {
     /// Returns the log, including all events so far. Events are written asynchronously, so this triggers a marker event and
     /// waits until the marker appears.
     fn log(&self) -> String {
-        let markers = || self.written().matches("received SIGUSR1").count();
-        let (before, start) = (markers(), Instant::now());
-        kill_process(Pid::from_child(&self.process), Signal::USR1).unwrap();
-        while markers() == before {
-            assert!(start.elapsed() < TIMEOUT, "{}", self.written());
-            thread::sleep(Duration::from_millis(1));
-        }
-        let log = self.written();
-        log[..=log.rfind('\n').unwrap()].to_owned()
+        self.await_event("received SIGUSR1", || self.node.signal(Signal::USR1));
+        self.node.log()
     }
 
-    fn written(&self) -> String {
-        fs::read_to_string(self.directory.path().join("log")).unwrap()
+    /// Calls `cause`, and waits until the log has `event` once more.
+    fn await_event(&self, event: &str, cause: impl FnOnce()) {
+        let count = || self.node.log().matches(event).count();
+        let before = count();
+        cause();
+        wait_until(&format!("`{event}` is logged"), || count() > before);
     }
 
     /// Sends a request to the proxy, and returns the ID of the response.
     fn get(&self, target: &str, headers: &str) -> String {
-        let response = send(self.listen, target, headers).to_lowercase();
+        let response = send(self.node.listen, target, headers).to_lowercase();
         let (_, rest) = response.split_once("\r\nx-request-id: ").unwrap();
         rest.lines().next().unwrap().to_owned()
     }
@@ -140,26 +105,8 @@ impl Node {
     }
 
     fn reload(&self, log: &str) {
-        let reloads = || self.written().matches("configuration reloaded").count();
-        let (before, start) = (reloads(), Instant::now());
-        let path = self.directory.path().join("weir.yaml");
-        fs::write(path, format!("{}log: {log}\n", self.config)).unwrap();
-        kill_process(Pid::from_child(&self.process), Signal::HUP).unwrap();
-        while reloads() == before {
-            let log = self.written();
-            assert!(
-                !log.contains("reload failed") && start.elapsed() < TIMEOUT,
-                "{log}"
-            );
-            thread::sleep(Duration::from_millis(10));
-        }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        let yaml = format!("{}log: {log}\n", self.config);
+        self.await_event("configuration reloaded", || self.node.reload(&yaml));
     }
 }
 
@@ -180,18 +127,13 @@ fn upstream() -> SocketAddr {
 }
 
 fn send(address: SocketAddr, target: &str, headers: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let request = format!("GET {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
+    let headers = format!("Host: localhost\r\n{headers}");
+    exchange(Ipv4Addr::LOCALHOST, address, &format!("GET {target}"), &headers)
 }
 
 #[test]
 fn admitted_and_denied_requests_log_route_consumer_decision_endpoint_and_status() {
-    let node = Node::json();
+    let node = LoggingNode::json();
     let headers = format!("{ALICE}X-Tenant: t\r\n");
     let start = [
         json!({"message": "request received", "client": "127.0.0.1", "method": "GET", "path": "/shop"}),
@@ -222,7 +164,7 @@ fn admitted_and_denied_requests_log_route_consumer_decision_endpoint_and_status(
 
 #[test]
 fn requests_that_weir_rejects_log_the_reason() {
-    let node = Node::json();
+    let node = LoggingNode::json();
     let received = || json!({"message": "request received"});
     node.assert_events(
         &node.get("/nowhere", ""),
@@ -262,7 +204,7 @@ fn requests_that_weir_rejects_log_the_reason() {
 
 #[test]
 fn retries_and_shadow_denials_log_their_reason() {
-    let node = Node::json();
+    let node = LoggingNode::json();
     node.get("/busy", "");
     node.assert_events(
         &node.get("/busy", ""),
@@ -294,7 +236,7 @@ fn retries_and_shadow_denials_log_their_reason() {
 
 #[test]
 fn the_rate_limit_service_logs_its_decisions() {
-    let node = Node::json();
+    let node = LoggingNode::json();
     let check = "/v1/check?rule=tenant&key=t";
     send(node.service, check, "");
     node.assert_events(
@@ -330,7 +272,7 @@ fn the_rate_limit_service_logs_its_decisions() {
 
 #[test]
 fn credentials_query_strings_and_limit_keys_are_never_logged() {
-    let node = Node::start("{filter: debug}");
+    let node = LoggingNode::start("{filter: debug}");
     let headers = "Authorization: Bearer hush\r\nCookie: session=hush\r\nX-Tenant: hush\r\n";
     let targets = [
         "/shop?key=alice-paid-key&a=hush",
@@ -367,7 +309,7 @@ fn credentials_query_strings_and_limit_keys_are_never_logged() {
 
 #[test]
 fn client_text_cannot_forge_fields_or_lines_and_is_truncated() {
-    let node = Node::start("{filter: debug}");
+    let node = LoggingNode::start("{filter: debug}");
     node.get("/a%0D%0Aforged", "");
     node.get(&format!("/{}", "x".repeat(2_000)), "");
     send(node.service, "/v1/check", "X-Request-Id: a\"status=200\r\n");
@@ -381,7 +323,7 @@ fn client_text_cannot_forge_fields_or_lines_and_is_truncated() {
 
 #[test]
 fn a_reload_enables_and_disables_the_events() {
-    let node = Node::start("{filter: info}");
+    let node = LoggingNode::start("{filter: info}");
     let is_logged = || {
         let id = node.get("/nowhere", "");
         node.log().contains(&id)

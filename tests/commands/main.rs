@@ -7,6 +7,7 @@ mod examples;
 mod frames;
 mod generated;
 mod keygen;
+mod node;
 mod operations;
 mod sim;
 mod yaml_bounds;

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::gateway::{Gateway, wait_until};
+use super::gateway::Gateway;
 use super::upstream;
+use crate::node::wait_until;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
@@ -142,7 +143,7 @@ fn at(end: End, schema: &Value) -> Value {
 fn keep_one_limit(mut config: Value, flags: &[&str]) {
     let run = |id: &str, config: &Value, seeds: &[&str]| {
         let flags = [flags, &["--node-id", id], seeds].concat();
-        Gateway::of("weir.yaml", &config.to_string(), &flags)
+        Gateway::of(&config.to_string(), &flags)
     };
     let first = run("a", &config, &[]);
     let served = |node: &Gateway| node.ask("GET /own", &[]).body().trim_end() == "served";

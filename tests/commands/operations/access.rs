@@ -168,11 +168,11 @@ fn a_rotated_secret_file_is_reloaded_and_a_lost_one_keeps_the_protection() {
     let is_protected = || admits("hush-two") && !admits("hush-one") && !admits("");
     assert!(is_protected());
     fs::write(&key, "").unwrap();
-    node.signal("HUP");
+    node.signal(Signal::HUP);
     node.logged("` is empty");
     assert!(is_protected());
     fs::remove_file(&key).unwrap();
-    node.signal("HUP");
+    node.signal(Signal::HUP);
     node.logged("` not found");
     assert!(is_protected());
     node.reload("");

@@ -55,14 +55,11 @@ fn assert_has(text: &str, parts: &[&str]) {
 
 #[track_caller]
 fn wait_for(read: impl Fn() -> String, parts: &[&str]) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    crate::node::wait_for(|| {
         let text = read();
-        if parts.iter().all(|part| text.contains(part)) || Instant::now() > deadline {
-            return assert_has(&text, parts);
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
+        let missing = parts.iter().find(|part| !text.contains(**part));
+        missing.map_or(Ok(()), |part| Err(format!("no `{part}` in\n{text}")))
+    });
 }
 
 fn status(node: &Node) -> String {

@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
 
-use super::{Node, PATIENCE};
+use rustix::process::Signal;
+
+use crate::node::{Node, wait_for};
 
 /// The base configuration. Port 0 makes the node store a second `Config`, which has the addresses that it actually bound.
 const BASE: &str = "node_id: a\nlisten: 127.0.0.1:0\nadmin: {listen: 127.0.0.1:0}\nlog: {json: true}\n\
@@ -14,7 +14,7 @@ const BASE: &str = "node_id: a\nlisten: 127.0.0.1:0\nadmin: {listen: 127.0.0.1:0
 
 /// Returns the current and the peak anonymous memory of `node`, in bytes.
 fn usage(node: &Node) -> (usize, usize) {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process_id())).unwrap();
     let bytes = |name: &str| {
         let value = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         value.trim_end_matches("kB").trim().parse::<usize>().unwrap() * 1024
@@ -23,7 +23,7 @@ fn usage(node: &Node) -> (usize, usize) {
 }
 
 fn reload(node: &Node) {
-    node.signal("HUP");
+    node.signal(Signal::HUP);
     node.logged("configuration reloaded");
 }
 
@@ -44,12 +44,10 @@ fn check(head: &str, item: fn(usize) -> String, count: usize, [rest_max, peak_ma
     let node = start(count);
     let each = |bytes: usize| bytes.saturating_sub(base) / count;
     let settle = |when: &str| {
-        let deadline = Instant::now() + PATIENCE;
-        let rest = || each(usage(&node).0);
-        while rest() > rest_max {
-            assert!(Instant::now() < deadline, "{} bytes each after {when}", rest());
-            thread::sleep(Duration::from_millis(20));
-        }
+        wait_for(|| match each(usage(&node).0) {
+            rest if rest <= rest_max => Ok(()),
+            rest => Err(format!("{rest} bytes each after {when}")),
+        });
     };
     settle("the start");
     reload(&node);
