@@ -8,50 +8,34 @@ from __future__ import annotations
 import json
 import re
 import tempfile
-import urllib.request
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from email.message import Message
-from functools import partial
 from http.client import HTTPConnection
 from importlib.util import find_spec
 from pathlib import Path
 
 import grpc
 
+from local_cluster import NODES, Cluster
 from processes import (
     LOOPBACK,
     Address,
     Process,
     free_address,
-    http_status,
     log_file,
     root,
-    url,
     wait_until,
-    weir_binary,
     weir_echo,
 )
 
 from .report import Report
 
 LIMIT = 5
-NODES = 3
 # Clients, each with a limit of its own. What one is admitted at a node leaves that node before it is answered, but two
 # other processes have to be scheduled before its next question: on a busy machine one is late now and then.
 CLIENTS = 9
 # The ports that the examples name for the nodes.
 NODE_PORTS = (8081, 8082, 8083)
 HEALTH = "/grpc.health.v1.Health/Check"
-
-
-@dataclass
-class Cluster:
-    """Nodes that keep limits together."""
-
-    nodes: list[Process]
-    services: list[Address]
 
 
 def example(name: str, ports: dict[int, int]) -> Path:
@@ -66,43 +50,9 @@ def example(name: str, ports: dict[int, int]) -> Path:
     return file
 
 
-@contextmanager
-def cluster(mode: str) -> Iterator[Cluster]:
-    """Three nodes that are ready and know one another."""
-    config = example("ratelimit.yaml", {})
-    gossip = [free_address() for _ in range(NODES)]
-    services = [free_address() for _ in range(NODES)]
-    seeds = ",".join(f"{host}:{port}" for host, port in gossip)
-    with ExitStack() as stack:
-        nodes, admins = [], []
-        for name, own, service in zip("abc", gossip, services, strict=True):
-            argv: list[str | Path] = [weir_binary(), "run", "--config", config, "--node-id", name, "--seed", seeds]
-            for flag, address in (
-                ("--listen", (LOOPBACK, 0)),
-                ("--admin", (LOOPBACK, 0)),
-                ("--gossip", own),
-                ("--ratelimit-listen", service),
-            ):
-                argv += [flag, f"{address[0]}:{address[1]}"]
-            nodes.append(stack.enter_context(Process(f"weir-{name}", [*argv, "--sync-mode", mode])))
-        for node in nodes:
-            host, _, port = node.await_output(r"admin http://([\d.:]+)").group(1).rpartition(":")
-            admins.append((host, int(port)))
-        for admin in admins:
-            wait_until("all nodes are ready", partial(is_ready, admin))
-            wait_until("the nodes know one another", partial(knows_all, admin))
-        yield Cluster(nodes, services)
-
-
-def is_ready(admin: Address) -> bool:
-    return http_status(admin, "/readyz") == 200
-
-
-def knows_all(admin: Address) -> bool:
-    """Whether a node sees all others alive."""
-    with urllib.request.urlopen(f"{url(admin)}/v1/peers", timeout=5) as response:
-        peers = json.load(response)["peers"]
-    return sum(peer["state"] == "live" for peer in peers) == NODES - 1
+def cluster(mode: str) -> Cluster:
+    """Three nodes with the rate limit service, for a `with` block."""
+    return Cluster(example("ratelimit.yaml", {}), "--sync-mode", mode, has_service=True)
 
 
 def get(address: Address, path: str = "/", client: str = LOOPBACK, **headers: str) -> tuple[int, Message, str]:
@@ -153,14 +103,14 @@ def judge(report: Report, who: str, three: Cluster, front: Address, echo: Addres
         report.check(f"{who}: RateLimit-Remaining is told to clients", is_told, str(told))
     waits = [int(headers["retry-after"]) for run in runs for status, headers, _ in run if status == 429]
     report.check(f"{who}: a denied client is told when to come again", min(waits, default=0) >= 1)
-    for node in three.nodes:
+    for node in three.processes:
         report.check(f"{who}: {node.name} still runs", node.is_running())
 
 
 def passes_without(report: Report, who: str, three: Cluster, front: Address) -> None:
     """Ends all nodes: a client that was denied gets through."""
     report.equal(f"{who}: a client is denied while a node is there", get(front, client="127.0.1.1")[0], 429)
-    for node in three.nodes:
+    for node in three.processes:
         node.stop()
     report.equal(f"{who}: it passes when no node is", get(front, client="127.0.1.1")[0], 200)
 

@@ -3,27 +3,16 @@
 from __future__ import annotations
 
 import json
-import subprocess
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
-from processes import (
-    Address,
-    Process,
-    free_address,
-    http_status,
-    log_file,
-    url,
-    wait_until,
-    weir_binary,
-    weir_echo,
-)
+from local_cluster import Cluster
+from processes import Address, Process, log_file, url, weir_echo
 
 # What a client may call itself, to have a page run it.
 HOSTILE = "<img src=x onerror=document.title='caught'>"
@@ -63,26 +52,9 @@ def cluster(*flags: str, sections: dict[str, Any] | None = None) -> Iterator[lis
                 }
             )
         )
-        gossip = [free_address() for _ in range(1 if flags else 3)]
-        seeds = ",".join(f"{host}:{port}" for host, port in gossip)
-        key = log_file("page.", ".key")
-        key.write_bytes(subprocess.check_output([weir_binary(), "keygen"]))
-        nodes = []
-        for name, own in zip(("berlin", "paris", "tokyo"), gossip, strict=False):
-            listen, admin = free_address(), free_address()
-            argv = [str(weir_binary()), "run", "--config", str(config), "--node-id", name, "--seed", seeds]
-            argv += ["--gossip-key-file", str(key)]
-            for flag, address in (("--listen", listen), ("--admin", admin), ("--gossip", own)):
-                argv += [flag, "{}:{}".format(*address)]
-            process = stack.enter_context(Process(name, [*argv, "--drain-delay", "0s", *flags]))
-            nodes.append(Node(process, listen, admin))
-        for node in nodes:
-            wait_until("the node is ready", partial(is_ready, node))
-        yield nodes
-
-
-def is_ready(node: Node) -> bool:
-    return http_status(node.admin, "/readyz") == 200
+        names = ["berlin"] if flags else ["berlin", "paris", "tokyo"]
+        nodes = stack.enter_context(Cluster(config, *flags, names=names))
+        yield list(map(Node, nodes.processes, nodes.listen, nodes.admin))
 
 
 def ask(address: Address, path: str, **headers: str) -> int:
