@@ -1,4 +1,4 @@
-# Alerts that take too long for ./scripts/test-monitoring. Run: promtool test rules deploy/prometheus/alerts.test.yaml
+# Alerts that take too long for ./scripts/suites/monitoring. Run: promtool test rules deploy/prometheus/alerts.test.yaml
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,4 +1,4 @@
-// Command traffic provides the grpc-go and net/http peers of scripts/test-peers and scripts/soak.
+// Command traffic provides the grpc-go and net/http peers of scripts/suites/peers and scripts/soak.
 //
 //	traffic serve HTTP_ADDRESS GRPC_ADDRESS
 //	traffic check ADDRESS [CA_FILE]

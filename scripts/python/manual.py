@@ -26,7 +26,7 @@ from processes import LOOPBACK, root, weir_binary
 
 # The patterns of both tables are searched in "PAGE LANGUAGE\nTEXT".
 ELSEWHERE = {
-    r"^docs/customers.md sh\n.*backend.py": "scripts/test-customers keys",
+    r"^docs/customers.md sh\n.*backend.py": "scripts/suites/customers keys",
     r"^docs/(customers|recipes).md console|^docs/recipes.md yaml": "customers.recipes, which runs below",
     r"^docs/keep-your-proxy.md (caddyfile|haproxy|lua|nginx|python|yaml\n# traefik)": "scripts/conformance proxies",
     r"^docs/embedding.md diff": "src/embed/tests/embed/tower_governor_port.rs",

@@ -1,5 +1,5 @@
 //! Compares the CPU time per request of an axum server with Weir's layer, with `tower_governor` and with neither, far from the
-//! limit. Run with `scripts/bench-embed`.
+//! limit. Run with `scripts/benches/embed`.
 //!
 //! The time is that of this whole process, so it includes the gossip threads of the server's node and of its two idle peers.
 //! Both limiters count by client address and add their rate limit headers. Weir runs once with a token bucket, like

@@ -1,4 +1,4 @@
-//! Tests of `weir-embed` without its default features. Run by `scripts/test-features`.
+//! Tests of `weir-embed` without its default features. Run by `scripts/suites/features`.
 
 #[expect(dead_code, reason = "its `main` is not called")]
 #[path = "../../../src/embed/examples/from_tower_governor.rs"]

@@ -1,4 +1,4 @@
-//! Token buckets, queues, concurrency limits and bans on real nodes: `scripts/bench-limits` runs it. Arguments select parts.
+//! Token buckets, queues, concurrency limits and bans on real nodes: `scripts/benches/limits` runs it. Arguments select parts.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures with real clocks")]
 

@@ -89,7 +89,7 @@ Costs = dict[str, dict[str, float]]
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="scripts/bench-instructions", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="scripts/benches/instructions", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
         "--requests",

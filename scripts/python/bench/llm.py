@@ -278,7 +278,7 @@ PARTS = {part.__name__: part for part in (totals, budget, delay, memory, cpu, re
 
 
 async def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/bench-llm", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/benches/llm", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)}")
     parts = parser.parse_args().parts or list(PARTS)
     if unknown := set(parts) - set(PARTS):

@@ -14,7 +14,7 @@ BENCHMARKS = ("scale", "rewrites")
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/test-controller", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/suites/controller", description=__doc__)
     parser.add_argument("--quick", action="store_true", help="use fewer objects, and skip the benchmarks")
     parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS + BENCHMARKS))
     args = parser.parse_args()

@@ -6,7 +6,7 @@ from typing import Any
 
 from .api import Object
 
-# The API server rejects loopback endpoints, so scripts/test-controller adds this address to its network namespace.
+# The API server rejects loopback endpoints, so scripts/suites/controller adds this address to its network namespace.
 POD_IP = "192.0.2.1"
 GATEWAY_GROUP = "gateway.networking.k8s.io"
 

@@ -1,1 +1,1 @@
-"""Tests the management of customers with real processes; see scripts/test-customers."""
+"""Tests the management of customers with real processes; see scripts/suites/customers."""

@@ -11,7 +11,7 @@ PARTS = ("manifests", "containers", "image")
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/test-kubernetes", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/suites/kubernetes", description=__doc__)
     parser.add_argument("parts", nargs="+", choices=PARTS)
     args = parser.parse_args()
     return report.run("kubernetes", "deployment", args.parts)

@@ -1,1 +1,1 @@
-"""Tests on a live Kubernetes cluster. See scripts/test-cluster."""
+"""Tests on a live Kubernetes cluster. See scripts/suites/cluster."""

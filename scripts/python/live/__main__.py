@@ -7,5 +7,5 @@ from conformance import report
 PARTS = ("gitops", "helm", "gateway_api")
 
 if not set(sys.argv[1:]) <= set(PARTS):
-    sys.exit(f"usage: scripts/test-cluster [{'|'.join(PARTS)}]...")
+    sys.exit(f"usage: scripts/suites/cluster [{'|'.join(PARTS)}]...")
 sys.exit(report.run("cluster", "live", sys.argv[1:] or PARTS))

@@ -29,7 +29,7 @@ PARTS = (
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/test-peers", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/suites/peers", description=__doc__)
     parser.add_argument("parts", nargs="+", choices=PARTS, metavar="PART", help=f"any of {', '.join(PARTS)}")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="peers.") as directory:
