@@ -9,7 +9,7 @@
 )]
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cluster_tests::clients::failover::fetch_total_hits;
 use cluster_tests::clients::traffic::Traffic;
