@@ -8,7 +8,8 @@ use super::messages::{DenialCause, DenialQuery, DenialRecord};
 
 /// The most entries of all rules together. An entry takes up to 2.5 kB.
 const ENTRIES_MAX: usize = 4_096;
-/// The most intervals of one entry. Older ones are longer, so a count since any time misses only a small part.
+/// The maximum number of time intervals in one entry. Older intervals are longer, so the interval that a query cuts through is
+/// small compared with the time that it covers.
 const INTERVALS_MAX: usize = 31;
 
 /// The denials of one node.

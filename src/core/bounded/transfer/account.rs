@@ -17,7 +17,7 @@ impl TokenAccount for RowAccount<'_> {
     }
 
     fn deduct(&mut self, hits: u64) -> u64 {
-        // A concurrent decision must not take the grant for spent. The caller then recomputes the peers' hits.
+        // A concurrent decision must not count the granted tokens as admitted hits. The caller then recomputes the peers' hits.
         if let Some(view) = self.counters.view(self.row) {
             self.counters
                 .replace_peers_less(self.row, view.peers, view.outstanding + hits);

@@ -9,13 +9,13 @@ use crate::lease::INCIDENT_TTL;
 use crate::table::RowRef;
 use crate::table::tokens::TokenShortfall;
 
-/// The time in which the last counts of peers arrive, also with packet loss.
+/// The delay from a denial to its audit. It lets the last counts of peers arrive, even with packet loss.
 const AUDIT_DELAY: Duration = Duration::from_secs(1);
 /// A lost share affects all clients, so a sample of the denials is enough.
 const PENDING_DENIALS_MAX: usize = 1 << 10;
 /// With the backoff, this many token requests outlast the default `bounded.wait`.
 pub(super) const UNANSWERED_REQUESTS_TO_AUDIT: u8 = 4;
-/// More than one denial causes, so that a short interruption is not reported.
+/// This is more token requests than a single denial causes, so that a short interruption is not reported.
 const UNANSWERED_REQUESTS_TO_REPORT: u8 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,8 @@ impl TokenTransfers {
         }
     }
 
-    /// Reports the rules of the denials that were early, and would be again. Call it on each tick.
+    /// Audits the denials that are due. Reports a rule if its client is still below the limit, and yet no peer grants tokens.
+    /// Call it on each tick.
     pub(crate) fn audit_denials(&mut self, context: KnownState<'_>, now: Now) {
         while let Some(denial) = self.pending_denials.pop_front_if(|it| it.due_at <= now.monotonic) {
             self.audit_denial(context, &denial, now);

@@ -44,7 +44,8 @@ impl Pool {
         }
     }
 
-    /// Saves the costs that no arbiter has charged, before the bucket leaves gossip mode. A later arbiter would take them for new.
+    /// Saves the costs that no arbiter has charged, before the bucket leaves gossip mode. Otherwise, a later arbiter
+    /// would charge them as new costs.
     pub(crate) fn save_unreported_costs(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() && self.spent() != self.charged_tokens {
             self.charged_tokens = self.spent();
