@@ -1,7 +1,8 @@
 # Default values, validated by values.schema.json. See docs/kubernetes.md.
 
 # Sync mode. `local`: each pod counts separately, so N pods admit N times the limit. `gossip`: one cluster-wide limit.
-# `bounded`: the limit is never exceeded, even during failures; uses a StatefulSet.
+# `bounded`: the limit is never exceeded, even during failures; uses a StatefulSet. A mode that was set with `weir mode` overrides
+# this value until all pods have stopped.
 syncMode: gossip
 
 # Keep quotas, usage, bans and client limits when all pods stop. Uses a StatefulSet with one volume per pod, mounted at

@@ -38,10 +38,20 @@ def kustomize(directory: Path) -> Objects:
 
 def chart(directory: Path, values: dict[str, Any], name: str = "weir", namespace: str = NAMESPACE) -> Objects:
     """The objects that `helm template NAME` prints, those of `helm test` too."""
+    files = _render(directory, values, name, namespace)
+    return [found for name, text in files.items() if name.endswith(".yaml") for found in parse(text)]
+
+
+def notes(values: dict[str, Any]) -> str:
+    """The text that Helm prints after it has installed or upgraded the chart."""
+    [text] = (text for name, text in _render(CHART, values, "weir", NAMESPACE).items() if name.endswith("NOTES.txt"))
+    return text
+
+
+def _render(directory: Path, values: dict[str, Any], name: str, namespace: str) -> dict[str, str]:
     with helm_python.Chart.load(directory) as loaded:
         loaded.validate_schema(values)
-        files = loaded.render(values, name=name, namespace=namespace)
-    return [found for name, text in files.items() if name.endswith(".yaml") for found in parse(text)]
+        return dict(loaded.render(values, name=name, namespace=namespace))
 
 
 def of_kind(objects: Objects, *kinds: str) -> Objects:

@@ -11,7 +11,7 @@ from conformance.report import Report
 
 from . import agreement, gateway, instructions
 from .cluster import Cluster
-from .objects import CHART, Object, Objects, chart, container, data, gateways, is_hook, named, of_kind, pod
+from .objects import CHART, Object, Objects, chart, container, data, gateways, is_hook, named, notes, of_kind, pod
 
 # Values that running pods take up, and those that need new ones: docs/operations.md, Reload.
 TAKEN_UP: tuple[dict[str, Any], ...] = (
@@ -55,6 +55,7 @@ def check(report: Report) -> None:
     _check_changes(report)
     _check_secret(report)
     _check_grace_period(report)
+    _check_mode_notes(report)
     running = [found for found in chart(CHART, {"syncMode": "local"}) if not is_hook(found)]
     _workload(running, "Deployment")["spec"]["replicas"] = SCALED
     with Cluster(running) as cluster:
@@ -109,6 +110,14 @@ def _check_grace_period(report: Report) -> None:
         report.equal(f"grace period with {values}", pod(gateways(objects))["terminationGracePeriodSeconds"], needed)
     explicit = gateways(chart(CHART, cases[0] | {"terminationGracePeriodSeconds": 25}))
     report.equal("an explicit grace period is kept", pod(explicit)["terminationGracePeriodSeconds"], 25)
+
+
+def _check_mode_notes(report: Report) -> None:
+    """Helm cannot know whether `weir mode` has overridden the value."""
+    for mode, workload in (("local", "deployment"), ("gossip", "deployment"), ("bounded", "statefulset")):
+        text, command = notes({"syncMode": mode}), f"exec {workload}/weir -- weir mode"
+        wanted = (f"configured for {mode} mode", f"{command}\n", f"{command} {mode} ")
+        report.equal(f"the notes say how to see and select {mode} mode", [one for one in wanted if one not in text], [])
 
 
 def _check_autoscaling(report: Report, cluster: Cluster) -> None:
