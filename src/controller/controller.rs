@@ -1,6 +1,6 @@
 //! Starts the controller on a dedicated thread, connects its tasks, and returns a handle to it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
 use crate::reconciler::{ReconcileResult, TranslateFn, reconcile};
 use crate::reflector::{
-    EVENT_QUEUE_CAPACITY, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState,
+    EVENT_QUEUE_CAPACITY, Fetcher, Loader, ObjectCache, ReferencesFn, Snapshot, Store, SyncState,
     WatchSource, Watcher, publisher,
 };
 use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory, WriteScope};
@@ -164,9 +164,13 @@ impl Controller {
         let cache = self.options.cache_file.map(ObjectCache);
         let sources = WatchSource::all_for_namespaces(&self.options.watched_namespaces, namespace);
         let (event_sender, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
-        let watchers = sources.iter().map(|source| {
+        let list_requests = sources
+            .iter()
+            .map(|source| (source.clone(), watch::Sender::new(0)));
+        let list_requests: BTreeMap<_, _> = list_requests.collect();
+        let watchers = list_requests.iter().map(|(source, requests)| {
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
-            Watcher::new(source.clone(), api, timing, metrics, event_sender.clone()).run()
+            Watcher::new(source.clone(), api, timing, metrics, event_sender.clone()).run(requests.subscribe())
         });
         let watching = join_all(watchers.collect::<Vec<_>>());
         let (snapshot_sender, snapshots) = watch::channel(Arc::new(Snapshot::default()));
@@ -178,7 +182,8 @@ impl Controller {
             metrics: Arc::clone(&self.metrics),
             events: event_sender.clone(),
         };
-        let loader = ReferenceLoader {
+        let loader = Loader {
+            list_requests,
             find_references: self.find_references,
             fetch_requests,
         };

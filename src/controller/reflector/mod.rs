@@ -4,6 +4,7 @@
 //! - `watcher`: lists and watches one source.
 //! - `reference_tracker`: selects the Secrets and `ConfigMap`s to fetch.
 //! - `fetcher`: fetches them.
+//! - `route_gate`: holds back routes until the policies have been listed again.
 //! - `store`: applies the events to the objects.
 //! - `publisher`: batches the events, and publishes snapshots.
 //! - `object_cache`: stores a snapshot on disk.
@@ -12,13 +13,14 @@ mod fetcher;
 pub(crate) mod object_cache;
 pub(crate) mod publisher;
 mod reference_tracker;
+mod route_gate;
 mod source;
 mod store;
 mod watcher;
 
 pub(crate) use fetcher::Fetcher;
 pub(crate) use object_cache::{ObjectCache, checksum_of};
-pub(crate) use publisher::{EVENT_QUEUE_CAPACITY, ReferenceLoader, ReferencesFn};
+pub(crate) use publisher::{EVENT_QUEUE_CAPACITY, Loader, ReferencesFn};
 pub(crate) use source::{WatchSource, name};
 pub use store::SyncState;
 pub(crate) use store::{Snapshot, Store};

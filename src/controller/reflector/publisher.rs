@@ -1,6 +1,6 @@
 //! Applies batches of events to the store, publishes a snapshot after each, and keeps the object cache up to date.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use weir_telemetry::log::{error, info, warn};
 
 use super::object_cache::ObjectCache;
 use super::reference_tracker::ObjectKey;
+use super::route_gate::Ticket;
 use super::source::{FetchRequest, SourceEvent, WatchSource};
 use super::store::{FindReferences, Snapshot, Store, SyncState};
 use crate::clock::now;
@@ -22,12 +23,13 @@ use crate::options::Timing;
 /// The capacity of the event queue. Senders wait when it is full.
 pub(crate) const EVENT_QUEUE_CAPACITY: usize = 256;
 
-/// The maximum time that an update waits for newly referenced Secrets and `ConfigMap`s to be fetched. Applying the update
-/// without them would briefly close routes or listeners.
+/// The maximum time that an update waits for newly referenced Secrets and `ConfigMap`s, and for held routes. Applying the
+/// update without them would briefly close routes or listeners.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Finds the Secrets and `ConfigMap`s that the objects refer to, and queues their fetches.
-pub(crate) struct ReferenceLoader {
+/// Requests what the objects depend on: the Secrets and `ConfigMap`s that they refer to, and new lists of the policies.
+pub(crate) struct Loader {
+    pub(crate) list_requests: BTreeMap<WatchSource, watch::Sender<Ticket>>,
     pub(crate) find_references: ReferencesFn,
     pub(crate) fetch_requests: mpsc::UnboundedSender<FetchRequest>,
 }
@@ -37,7 +39,7 @@ pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<ObjectKey> + Sen
 
 /// Applies batches of `events` to the store, and publishes the resulting snapshots on `snapshots`.
 pub(crate) async fn publish_snapshots(
-    (mut store, loader): (Store, ReferenceLoader),
+    (mut store, loader): (Store, Loader),
     mut events: mpsc::Receiver<(WatchSource, SourceEvent)>,
     snapshots: watch::Sender<Arc<Snapshot>>,
     cache: Option<ObjectCache>,
@@ -74,11 +76,16 @@ pub(crate) async fn publish_snapshots(
             _ => {}
         }
         metrics.set_forbidden_kinds(store.forbidden());
+        store.release_routes(|source, ticket| {
+            if let Some(requests) = loader.list_requests.get(source) {
+                requests.send_replace(ticket);
+            }
+        });
         for fetch in store.start_fetches(&*loader.find_references) {
             let _ = loader.fetch_requests.send(fetch);
         }
         let meta = store.meta();
-        let is_held = store.is_loading_references() && held_until.is_none_or(|until| now() < until);
+        let is_held = store.is_loading() && held_until.is_none_or(|until| now() < until);
         held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + FETCH_WAIT_MAX));
         if !is_held && meta.sync_state != SyncState::AwaitingInitialLists && snapshots.borrow().meta != meta {
             let is_changed = generation != Some(store.spec_generation())
@@ -100,7 +107,7 @@ async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, referen
     let unlisted = store.unlisted_sources();
     let missing: Vec<_> = unlisted.map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
-        "referenced secrets and configmaps".to_owned()
+        "policies, or referenced secrets and configmaps".to_owned()
     } else {
         missing.join(", ")
     };

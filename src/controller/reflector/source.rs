@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use weir_kubernetes::{Kind, Manifest, Name};
 
+use super::route_gate::Ticket;
 use crate::client::api_version;
 
 /// The scope of one list and watch: a resource type, in one namespace or in all.
@@ -49,6 +50,11 @@ impl WatchSource {
         )
     }
 
+    /// Returns whether the objects protect routes that do not refer to them.
+    pub(super) fn has_policies(&self) -> bool {
+        matches!(self.kind, Kind::LimitPolicy | Kind::RoutePolicy)
+    }
+
     pub(super) fn covers(&self, name: &Name) -> bool {
         let namespace = self.namespace.as_deref();
         namespace.is_none_or(|namespace| namespace == name.namespace)
@@ -61,6 +67,8 @@ pub(crate) enum SourceEvent {
     /// The complete list of objects. The list is empty for Secrets and `ConfigMap`s, which are fetched individually. For those
     /// kinds, the event means that changes may have been missed.
     Listed(Vec<(Name, Manifest)>),
+    /// An attempt to list the objects, which started after the request with this ticket, has ended. The previous event has its result.
+    ListEnded(Ticket),
     /// An object was created or changed.
     Applied(Name, Manifest),
     /// A Secret or `ConfigMap` was created or changed. These kinds are fetched individually, and only if they are referenced.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use super::reference_tracker::{ObjectKey, ReferenceTracker};
+use super::route_gate::{RouteGate, Ticket};
 use super::source::{FetchRequest, SourceEvent, WatchSource};
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
@@ -76,6 +77,7 @@ pub(crate) struct Store {
     has_loaded_cache: bool,
     /// Required sources, and those of `RoutePolicy` objects, whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
+    route_gate: RouteGate,
     reference_tracker: ReferenceTracker,
     references_are_stale: bool,
     /// Whether the store was ever synced. After that, a new reference no longer affects the sync state.
@@ -84,8 +86,10 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(sources: BTreeSet<WatchSource>) -> Self {
+        let route_gate = RouteGate::new(&sources);
         let unlisted = sources.into_iter().map(|one| (one, SourceState::Unlisted));
         Self {
+            route_gate,
             sources: unlisted.collect(),
             references_are_stale: true,
             ..Self::default()
@@ -134,6 +138,12 @@ impl Store {
                 self.replace_source_objects(source, objects);
                 SourceState::Watching
             }
+            // A node that was never allowed to list the policies serves without them.
+            SourceEvent::ListEnded(ticket) => {
+                let is_answered = matches!(state, SourceState::Watching | SourceState::Forbidden);
+                self.route_gate.record_list(source, is_answered.then_some(ticket));
+                state
+            }
             // Removing a resource type deletes its objects first, so known objects show that it still exists.
             SourceEvent::ForbiddenOrNotInstalled => {
                 let has_objects = self
@@ -152,7 +162,7 @@ impl Store {
                 SourceState::Watching
             }
             SourceEvent::Applied(name, object) => {
-                self.put(source.kind, name, object);
+                self.put_or_hold((source.kind, name), object, false);
                 state
             }
             SourceEvent::Deleted(name) => {
@@ -184,8 +194,8 @@ impl Store {
         }
     }
 
-    /// Stops waiting for the initial lists. Unlisted sources are filled from `cache`, and forbidden kinds that are not required
-    /// are skipped.
+    /// Stops waiting for the initial lists. Unlisted sources and held routes are filled from `cache`, and forbidden kinds that
+    /// are not required are skipped.
     pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: FindReferences<'_>) {
         self.is_initial_sync_over = true;
         self.update_route_policy_state();
@@ -198,6 +208,11 @@ impl Store {
                 }
             }
         }
+        for (kind, name) in self.route_gate.keys().cloned().collect::<Vec<_>>() {
+            if let (None, Some(object)) = (self.objects.get(kind, &name), cache.get(kind, &name)) {
+                self.put(kind, name, object.clone());
+            }
+        }
         // A cache file from an earlier Weir version also contains unreferenced objects.
         self.update_references(references);
         let never_fetched: Vec<_> = self.reference_tracker.never_fetched().cloned().collect();
@@ -208,7 +223,15 @@ impl Store {
         }
     }
 
-    /// Returns the referenced objects that must be fetched now. Call it after each batch of changes, before [`Self::meta`].
+    /// Stores the held routes whose policies are known, and calls `request_list` for the lists that the others wait for. Call it
+    /// after each batch of changes.
+    pub(crate) fn release_routes(&mut self, request_list: impl FnMut(&WatchSource, Ticket)) {
+        for ((kind, name), object) in self.route_gate.release(&self.objects, request_list) {
+            self.put(kind, name, object);
+        }
+    }
+
+    /// Returns the referenced objects that must be fetched now. Call it after [`Self::release_routes`], before [`Self::meta`].
     pub(crate) fn start_fetches(&mut self, references: FindReferences<'_>) -> Vec<FetchRequest> {
         self.update_references(references);
         self.was_ever_synced |= self.sync_state() == SyncState::Synced;
@@ -237,9 +260,9 @@ impl Store {
         }
     }
 
-    /// Returns whether a newly referenced object is still being fetched.
-    pub(crate) fn is_loading_references(&self) -> bool {
-        self.reference_tracker.is_loading()
+    /// Returns whether a newly referenced object, or the policies of a held route, are still being loaded.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.reference_tracker.is_loading() || self.route_gate.expects_release()
     }
 
     /// Returns whether the initial sync has completed or timed out.
@@ -274,15 +297,17 @@ impl Store {
             is_listed(state) || (self.is_initial_sync_over && *state == SourceState::Forbidden)
         };
         let states = || self.sources.values();
-        let has_references = || {
+        let is_complete = || {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
-            self.was_ever_synced || self.reference_tracker.keys_blocking_startup().all(is_unavailable)
+            self.was_ever_synced
+                || (!self.route_gate.holds_initial_objects()
+                    && self.reference_tracker.keys_blocking_startup().all(is_unavailable))
         };
         let is_forbidden = |source: &WatchSource| source.is_required() && self.forbidden.contains(source);
         if self.unlisted_sources().any(is_forbidden) {
             SyncState::AwaitingInitialLists
-        } else if states().all(is_ready) && states().any(is_listed) && has_references() {
+        } else if states().all(is_ready) && states().any(is_listed) && is_complete() {
             SyncState::Synced
         } else if self.has_loaded_cache {
             SyncState::UsingCachedObjects
@@ -319,12 +344,22 @@ impl Store {
     fn replace_source_objects(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
         let known = self.objects.iter(source.kind).map(|(name, _)| name);
+        let held = self.route_gate.keys().filter(|(kind, _)| *kind == source.kind);
+        let known = known.chain(held.map(|(_, name)| name));
         let gone = known.filter(|name| source.covers(name) && !listed.contains(name));
         for name in gone.cloned().collect::<Vec<_>>() {
             self.remove(source.kind, &name);
         }
+        let is_initial = self.sources.get(source).is_some_and(|state| !state.is_listed());
         for (name, object) in objects {
-            self.put(source.kind, name, object);
+            self.put_or_hold((source.kind, name), object, is_initial);
+        }
+    }
+
+    fn put_or_hold(&mut self, key: ObjectKey, object: Manifest, is_initial: bool) {
+        let known = self.objects.get(key.0, &key.1);
+        if let Some(object) = self.route_gate.hold(&key, object, known, is_initial) {
+            self.put(key.0, key.1, object);
         }
     }
 
@@ -344,6 +379,7 @@ impl Store {
     }
 
     fn remove(&mut self, kind: Kind, name: &Name) {
+        self.route_gate.remove(&(kind, name.clone()));
         if self.objects.remove(kind, name).is_some() {
             self.references_are_stale |= kind.affects_references();
             self.spec_generation += 1;
@@ -495,6 +531,8 @@ mod tests {
                 (SyncState::AwaitingInitialLists, [kind].into())
             );
             store.apply(&build_watch_source(kind), SourceEvent::Listed(Vec::new()));
+            store.apply(&build_watch_source(kind), SourceEvent::ListEnded(Ticket::MAX));
+            store.release_routes(|_, _| {});
             assert_eq!(
                 (store.meta().sync_state, store.forbidden()),
                 (SyncState::Synced, [].into())

@@ -1,6 +1,6 @@
 //! Lists the objects of one source, and watches them for changes.
 //!
-//! It lists again only if a watch cannot resume from the last resource version
+//! It lists again only on request, or if a watch cannot resume from the last resource version
 //! (<https://kubernetes.io/docs/reference/using-api/api-concepts/>, "Efficient detection of changes"). The watcher of `kube` is not
 //! used, because it waits forever for a stalled list and ignores `Retry-After`.
 
@@ -12,10 +12,11 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use weir_telemetry::log::{error, info, warn};
 
+use super::route_gate::Ticket;
 use super::source::{SourceEvent, WatchSource, field_selector, normalize};
 use crate::client::{
     ApiClient, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter,
@@ -45,6 +46,14 @@ pub(crate) struct Watcher {
     resource_version: Option<String>,
     /// The kind of the last logged error, to avoid repeating it.
     last_error: Option<ErrorKind>,
+}
+
+/// The two consecutive delays before the next request.
+struct Pause {
+    /// The delay that the API server has asked for.
+    retry_after: Duration,
+    /// The watcher's own delay, which a request for a list ends.
+    backoff: Duration,
 }
 
 #[derive(Deserialize)]
@@ -90,20 +99,46 @@ impl Watcher {
         }
     }
 
-    /// Lists and watches until the event receiver is dropped.
-    pub(crate) async fn run(mut self) {
-        let is_metadata_only = self.source.kind.is_loaded_only_if_referenced();
+    /// Lists and watches until the event receiver is dropped. Each of `list_requests` ends the current watch or delay.
+    pub(crate) async fn run(mut self, mut list_requests: watch::Receiver<Ticket>) {
         while !self.events.is_closed() {
-            let outcome = match self.resource_version.clone() {
-                None if is_metadata_only => self.fetch_resource_version().await,
-                None => self.list().await,
-                Some(version) => self.watch(&version).await,
+            let pause = match self.resource_version.clone() {
+                None => {
+                    let ticket = *list_requests.borrow_and_update();
+                    let outcome = match self.source.kind.is_loaded_only_if_referenced() {
+                        true => self.fetch_resource_version().await,
+                        false => self.list().await,
+                    };
+                    let pause = self.pause_after(outcome).await;
+                    self.send_event(SourceEvent::ListEnded(ticket)).await;
+                    pause
+                }
+                Some(version) => tokio::select! {
+                    outcome = self.watch(&version) => self.pause_after(outcome).await,
+                    Ok(()) = list_requests.changed() => {
+                        self.resource_version = None;
+                        continue;
+                    }
+                },
             };
-            let pause = match outcome {
-                Ok(pause) => pause,
-                Err(failure) => self.handle_error(&failure).await,
-            };
-            sleep(pause).await;
+            sleep(pause.retry_after).await;
+            tokio::select! {
+                () = sleep(pause.backoff) => {}
+                Ok(()) = list_requests.changed() => self.resource_version = None,
+            }
+        }
+    }
+
+    async fn pause_after(&mut self, outcome: Result<Duration, RequestError>) -> Pause {
+        match outcome {
+            Ok(backoff) => Pause {
+                retry_after: Duration::ZERO,
+                backoff,
+            },
+            Err(failure) => Pause {
+                retry_after: failure.retry_after().min(RETRY_AFTER_MAX),
+                backoff: self.handle_error(&failure).await,
+            },
         }
     }
 
@@ -275,7 +310,7 @@ impl Watcher {
         Ok(list.resources.iter().all(|list| list.name != resource.plural))
     }
 
-    /// Counts, logs and sends `failure`. Returns the delay before the retry.
+    /// Counts, logs and sends `failure`. Returns the backoff before the retry.
     async fn handle_error(&mut self, failure: &RequestError) -> Duration {
         let kind = failure.kind();
         self.metrics
@@ -292,8 +327,7 @@ impl Watcher {
         if !kind.is_transient() {
             self.resource_version = None;
         }
-        let requested = failure.retry_after().min(RETRY_AFTER_MAX);
-        requested + self.backoff.next_delay(&mut self.rng)
+        self.backoff.next_delay(&mut self.rng)
     }
 
     /// Logs errors that are specific to this source. The publisher logs API server outages.

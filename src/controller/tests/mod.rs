@@ -1,5 +1,6 @@
 //! Controllers that run against a fake API server. After each injected fault, their objects must equal a fresh list.
 
+mod policy_order;
 mod reflector;
 mod status_writer;
 
