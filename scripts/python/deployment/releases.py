@@ -8,6 +8,7 @@ from typing import Any
 import helm_python
 
 from conformance.report import Report
+from processes import root
 
 from . import agreement, gateway, instructions
 from .cluster import Cluster
@@ -56,6 +57,7 @@ def check(report: Report) -> None:
     _check_secret(report)
     _check_grace_period(report)
     _check_mode_notes(report)
+    _check_hooks(report)
     running = [found for found in chart(CHART, {"syncMode": "local"}) if not is_hook(found)]
     _workload(running, "Deployment")["spec"]["replicas"] = SCALED
     with Cluster(running) as cluster:
@@ -118,6 +120,19 @@ def _check_mode_notes(report: Report) -> None:
         text, command = notes({"syncMode": mode}), f"exec {workload}/weir -- weir mode"
         wanted = (f"configured for {mode} mode", f"{command}\n", f"{command} {mode} ")
         report.equal(f"the notes say how to see and select {mode} mode", [one for one in wanted if one not in text], [])
+
+
+def _check_hooks(report: Report) -> None:
+    values = {"gatewayApi": {"enabled": True}, "resources": {"requests": {"cpu": "4"}, "limits": {"cpu": "8"}}}
+    objects = chart(CHART, values)
+    hooks = of_kind(objects, "Job", "Pod")
+    report.equal("every hook has a deadline", ["activeDeadlineSeconds" in one["spec"] for one in hooks], [True] * 3)
+    [job] = of_kind(objects, "Job")
+    wanted = {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"}}
+    report.equal(
+        "the Job needs little of a quota, and has the limits that it asks for", container(job)["resources"], wanted
+    )
+    report.check("the notes have the CRD step", f"-f {CHART.relative_to(root())}/crds/" in notes(values))
 
 
 def _check_autoscaling(report: Report, cluster: Cluster) -> None:

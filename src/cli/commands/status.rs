@@ -9,10 +9,15 @@ use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
 
 use crate::args::StatusArgs;
+use crate::environment::variable_value;
 use crate::terminal::{self, RenderedOutput, table_text, table_with_header};
 
 /// The exit code if a problem needs attention. It differs from the codes for a failed command and for invalid arguments.
 const EXIT_PROBLEMS: u8 = 3;
+
+/// The variable in which the Helm chart's test lists the codes of findings that do not affect the exit code. It is no flag, because
+/// the chart also runs earlier images (ADR 82).
+const IGNORED_FINDINGS_VARIABLE: &str = "WEIR_HELM_TEST_IGNORE";
 
 /// Prints the cluster status from the node at `--admin`. Returns exit code 3 if a problem needs attention, and 0 otherwise.
 ///
@@ -24,7 +29,11 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         let status = fetch(&mut node).await?;
         let json = serde_json::to_string_pretty(&status)?;
         let text = render(&status);
-        Ok((RenderedOutput { text, json }, status.urgency))
+        let urgency = match variable_value(IGNORED_FINDINGS_VARIABLE) {
+            Some(codes) => urgency_without(&status, &codes),
+            None => status.urgency,
+        };
+        Ok((RenderedOutput { text, json }, urgency))
     });
     Ok(match urgency.await? {
         Urgency::None | Urgency::Note => ExitCode::SUCCESS,
@@ -39,6 +48,16 @@ pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> 
     }
     let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
     Ok(build_status_view(&peers, &StatusInputs::default()))
+}
+
+/// Returns the highest urgency of the findings other than the comma-separated `codes`.
+fn urgency_without(status: &StatusView, codes: &str) -> Urgency {
+    let findings = status.findings.iter();
+    let counted = findings.filter(|finding| codes.split(',').all(|code| code != finding.code));
+    counted
+        .map(|finding| finding.urgency)
+        .max()
+        .unwrap_or(Urgency::None)
 }
 
 fn render(status: &StatusView) -> String {
@@ -150,6 +169,28 @@ mod tests {
             ready,
             missing: Vec::new(),
         }
+    }
+
+    #[test]
+    fn the_helm_test_ignores_only_the_findings_that_it_names() {
+        let finding = |code: &str| FindingView {
+            urgency: Urgency::Soon,
+            code: code.to_owned(),
+            problem: String::new(),
+            remedy: String::new(),
+        };
+        let mut status = StatusView {
+            node_id: "a".to_owned(),
+            urgency: Urgency::Soon,
+            findings: vec![finding("policy-not-enforced")],
+            mode: None,
+            mode_configured: None,
+            nodes: Vec::new(),
+        };
+        let ignored = "price-missing,policy-not-enforced";
+        assert_eq!(urgency_without(&status, ignored), Urgency::None);
+        status.findings.push(finding("reload-refused"));
+        assert_eq!(urgency_without(&status, ignored), Urgency::Soon);
     }
 
     #[test]

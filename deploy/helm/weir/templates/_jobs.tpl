@@ -9,7 +9,6 @@
 image: {{ include "weir.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-resources: {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -37,7 +36,11 @@ securityContext:
 {{- define "weir.job" -}}
 {{- $name := printf "%s-%s" (include "weir.fullname" .root) (first .args) -}}
 {{- $metadata := dict "name" $name "labels" (include "weir.labels" .root | fromYaml) "annotations" .annotations -}}
-{{- $container := include "weir.commandContainer" .root -}}
+{{- /* A ResourceQuota can require a CPU limit, and the gateway then has one too. */ -}}
+{{- $limits := dict "memory" "64Mi" -}}
+{{- if ((.root.Values.resources).limits).cpu }}{{ $_ := set $limits "cpu" "200m" }}{{ end -}}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "16Mi") "limits" $limits -}}
+{{- $container := printf "%s\nresources: %s" (include "weir.commandContainer" .root) (toJson $resources) -}}
 {{- $pod := include "weir.commandPod" .root -}}
 {{- $labels := merge (dict "app.kubernetes.io/name" $name "sidecar.istio.io/inject" "false") (.root.Values.podLabels | default dict) -}}
 {{- /* The pod template of a Job is immutable, so a change needs a new name. */ -}}
@@ -76,6 +79,8 @@ kind: Job
 {{- $_ := set .annotations "checkov.io/skip1" "CKV_K8S_38=The Job calls the API server." }}
 metadata: {{- set $metadata "name" $job | toYaml | nindent 2 }}
 spec:
+  # Fail, before Helm's default timeout, if the pod cannot be created or its image cannot be pulled. Argo CD would wait forever.
+  activeDeadlineSeconds: 240
   ttlSecondsAfterFinished: 60
   template:
     metadata:

@@ -1,4 +1,4 @@
-# `helm test` passes if `weir status` has no urgent findings.
+# `helm test` passes if `weir status` has no urgent findings, other than those about the policies of tenants.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -24,6 +24,9 @@ spec:
       env:
         - name: WEIR_ADMIN_TOKEN
           valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
+        {{- if .Values.gatewayApi.enabled }}
+        - {name: WEIR_HELM_TEST_IGNORE, value: "policy-not-enforced,price-missing,cost-unreadable"}
+        {{- end }}
       {{- end }}
       resources:
         requests: {cpu: 10m, memory: 16Mi}

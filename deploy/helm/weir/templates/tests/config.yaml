@@ -8,6 +8,7 @@
 {{- $skipsFiles = or $skipsFiles (not $isShared) -}}
 {{- end -}}
 {{- $snapshot := include "weir.snapshot" . | fromYaml -}}
+activeDeadlineSeconds: 240
 automountServiceAccountToken: false
 containers:
   - name: check
@@ -32,6 +33,7 @@ containers:
       {{- with .Values.extraVolumeMounts }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
+    resources: {{- toYaml .Values.resources | nindent 6 }}
     {{- include "weir.commandContainer" . | nindent 4 }}
 volumes:
   - {name: config, configMap: {name: {{ include "weir.fullname" . }}}}
