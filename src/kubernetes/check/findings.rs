@@ -44,9 +44,11 @@ impl<'a> Findings<'a> {
                 ADVISORY_REASON => &mut findings.advice,
                 _ => &mut findings.problems,
             };
-            list.entry((event.kind, &event.name))
-                .or_default()
-                .push(&event.message);
+            // Several conditions can have the same cause.
+            let messages = list.entry((event.kind, &event.name)).or_default();
+            if !messages.contains(&&*event.message) {
+                messages.push(&event.message);
+            }
         }
         for gap in &translation.unenforced_objects {
             // Add this message only if no Event has reported a problem for the object, to avoid duplicates.

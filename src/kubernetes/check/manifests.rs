@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
+use super::policy_targets::report_unreached_targets;
 use super::report::{CheckResult, CheckedObject, ManifestReport};
 use super::{assumptions, input};
 use crate::ingress::{differences, review_ingresses};
@@ -117,6 +118,7 @@ impl Manifests {
         let evaluate =
             |(key, source): (&ObjectKey, &String)| findings.check_object(key, source, &self.objects);
         let mut objects: Vec<_> = self.sources.iter().filter_map(evaluate).collect();
+        report_unreached_targets(&translation.statuses, &mut objects);
         for (index, targets) in &self.foreign_targets {
             rate_foreign_policy(&mut self.unsupported_objects[*index], targets, &mut objects);
         }

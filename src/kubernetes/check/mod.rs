@@ -7,6 +7,7 @@
 //! - `admission`: the API server's validation.
 //! - `assumptions`: completes a partial input.
 //! - `findings`: derives the verdict for each object.
+//! - `policy_targets`: reports the targets that a policy does not reach.
 //! - `report`: the result.
 
 mod admission;
@@ -14,6 +15,7 @@ mod assumptions;
 mod findings;
 mod input;
 mod manifests;
+mod policy_targets;
 mod report;
 mod syntax;
 

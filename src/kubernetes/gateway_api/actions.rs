@@ -14,6 +14,8 @@ const RULE_BACKENDS_MAX: usize = 64;
 
 const MIRRORS_MAX: usize = 16;
 
+const UNKNOWN_EXTENSION_MESSAGE: &str = "filter type ExtensionRef supports only the kinds RoutePolicy of the group weir-gateway.github.io, and KongPlugin of configuration.konghq.com";
+
 /// The route that a rule belongs to, and the resolver for its backend references.
 #[derive(Clone, Copy)]
 pub(crate) struct RuleContext<'c> {
@@ -106,12 +108,18 @@ impl Action {
             let upstream = context.resolve_upstream(&spec.backend_ref, unresolved);
             self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
         } else if let ("ExtensionRef", Some(reference)) = (kind, &filter.extension_ref) {
-            let plugin = Kind::KongPlugin.resource();
-            if reference.group != plugin.group || reference.kind.as_deref() != Some(plugin.kind) {
-                let message = "filter type ExtensionRef is not supported for kinds other than KongPlugin";
-                return Err(unsupported(message));
+            let is_kind = |kind: Kind| {
+                let resource = kind.resource();
+                reference.group == resource.group && reference.kind.as_deref() == Some(resource.kind)
+            };
+            if is_kind(Kind::RoutePolicy) {
+                self.route_policy_names.push(reference.name.clone());
+            } else if is_kind(Kind::KongPlugin) {
+                self.kong_plugin_names.push(reference.name.clone());
+            } else {
+                unresolved.push(Problem::new("InvalidKind", UNKNOWN_EXTENSION_MESSAGE));
+                return Err(unsupported(UNKNOWN_EXTENSION_MESSAGE));
             }
-            self.kong_plugin_names.push(reference.name.clone());
         } else {
             let message = format!("filter type {} is not supported", filter.r#type);
             return Err(unsupported(message));

@@ -1,6 +1,6 @@
 //! Reads `LimitPolicy` objects, and indexes them by target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 use weir_config::rule_from_object;
@@ -28,6 +28,10 @@ pub(super) struct Policy<'o> {
     pub(super) rules: Vec<PolicyRule>,
     /// Messages that describe the invalid parts and their effects.
     pub(super) problem_messages: Vec<String>,
+    /// The first problem of each target that the others do not have, by target index.
+    pub(super) target_problems: BTreeMap<usize, String>,
+    /// The warnings about single targets.
+    pub(super) warnings: Vec<String>,
 }
 
 /// One rule of a `LimitPolicy`, before it is bound to routes or upstreams.
@@ -115,6 +119,8 @@ impl<'o> Policy<'o> {
         Self {
             rules,
             problem_messages: problems,
+            target_problems: BTreeMap::new(),
+            warnings: Vec::new(),
             object,
         }
     }

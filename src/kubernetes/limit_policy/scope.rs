@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_config::Config;
 use weir_config::document::Item;
 
-use super::policies::LimitPolicies;
+use super::policies::{LimitPolicies, Policy};
+use super::target_checks::RoutesByTarget;
 use crate::document::{put_unless_empty, text_at};
 use crate::kong::KongConfig;
 use crate::policy::KnownConsumers;
@@ -94,7 +95,9 @@ impl LimitPolicies<'_> {
                         continue;
                     }
                     let used = targets.iter().map(|target| (*policy, *target));
-                    effects.used_targets.extend(used);
+                    for target in used {
+                        effects.add_route(target, index, one, &self.policies[*policy]);
+                    }
                     let scope = scopes.entry((*policy, index)).or_default();
                     scope.route_names.push(one.name.clone());
                 }
@@ -103,6 +106,7 @@ impl LimitPolicies<'_> {
                 for (policy, target) in self.targets.for_target(Kind::Service, &upstream.service, None) {
                     effects.used_targets.insert((policy, target));
                     for index in 0..self.policies[policy].rules.len() {
+                        effects.add_route((policy, target), index, one, &self.policies[policy]);
                         let scope = scopes.entry((policy, index)).or_default();
                         let upstreams = scope.upstreams.entry(upstream.service.clone()).or_default();
                         let most = upstreams.entry(upstream.name()).or_default();
@@ -168,7 +172,7 @@ impl LimitPolicies<'_> {
         config: &Config,
         consumers: &KnownConsumers<'_>,
     ) {
-        let (scopes, _) = self.rule_scopes(table, routes, kong);
+        let (scopes, effects) = self.rule_scopes(table, routes, kong);
         let groups = self.policies.iter().enumerate().map(|(index, policy)| {
             let names: BTreeSet<_> = scopes
                 .range((index, 0)..(index + 1, 0))
@@ -201,6 +205,7 @@ impl LimitPolicies<'_> {
                 });
             }
         }
+        self.check_each_target(&effects.routes_by_target, config);
     }
 }
 
@@ -209,12 +214,29 @@ impl LimitPolicies<'_> {
 pub(crate) struct PolicyEffects {
     /// The policy targets that at least one route uses.
     pub(super) used_targets: BTreeSet<PolicyTargetId>,
+    /// The routes of the policies that have several targets.
+    routes_by_target: RoutesByTarget,
     /// The routes and upstreams with a `deny` list that cannot be enforced.
     fail_closed_routes: BTreeSet<String>,
     fail_closed_upstreams: BTreeSet<String>,
 }
 
 impl PolicyEffects {
+    /// Records that `target` of `policy` enforces the rule at `index` on `route`.
+    fn add_route(
+        &mut self,
+        target: PolicyTargetId,
+        index: usize,
+        route: &ProxyRoute<'_>,
+        policy: &Policy<'_>,
+    ) {
+        self.used_targets.insert(target);
+        if policy.object.spec.target_refs.len() > 1 {
+            let by_rule = self.routes_by_target.entry(target).or_default();
+            by_rule.entry(index).or_default().insert(route.name.clone());
+        }
+    }
+
     /// Whether `route` must reject all requests.
     pub(crate) fn fails_route_closed(&self, route: &ProxyRoute<'_>) -> bool {
         let mut upstreams = route.action.upstreams();

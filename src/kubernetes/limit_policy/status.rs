@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::policies::LimitPolicies;
 use super::scope::PolicyEffects;
-use crate::policy::{StatusContext, report_invalid_targets};
+use crate::policy::{PolicyWarnings, StatusContext, report_invalid_targets};
 use crate::report::{StatusUpdate, UnenforcedMessages};
 use crate::resources::{Kind, Objects};
 
@@ -29,6 +29,16 @@ impl LimitPolicies<'_> {
         }
     }
 
+    pub(crate) fn add_warnings(&self, warnings: &mut PolicyWarnings) {
+        for policy in self.policies.iter().filter(|policy| !policy.warnings.is_empty()) {
+            let key = (Kind::LimitPolicy, policy.object.name.clone());
+            warnings
+                .entry(key)
+                .or_default()
+                .extend_from_slice(&policy.warnings);
+        }
+    }
+
     pub(crate) fn statuses(
         &self,
         effects: &PolicyEffects,
@@ -40,7 +50,12 @@ impl LimitPolicies<'_> {
                 &policy.object,
                 &policy.problem_messages,
                 policy.has_rules(),
-                |target| effects.used_targets.contains(&(index, target)),
+                |target| {
+                    (
+                        effects.used_targets.contains(&(index, target)),
+                        policy.target_problems.get(&target),
+                    )
+                },
             )
         })
     }

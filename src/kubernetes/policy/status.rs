@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use weir_config::{Config, ConfigError, Layer};
 
-use super::targets::{foreign_gateway_problem, target_problem};
+use super::targets::{NO_TARGET_MESSAGE, foreign_gateway_problem, missing_section_message, target_problem};
 use crate::gateway_api::Gateway;
 use crate::options::Options;
 use crate::report::{
@@ -49,15 +49,15 @@ pub(crate) struct StatusContext<'c> {
 }
 
 impl StatusContext<'_> {
-    /// Returns the status of `policy`, which shows for each target whether the policy is enforced. `is_used` takes the index of a
-    /// target.
-    pub(crate) fn status<S>(
+    /// Returns the status of `policy`, which shows for each target whether the policy is enforced. `target_state` takes the index of a
+    /// target, and returns whether a route uses it, and a problem of that target alone.
+    pub(crate) fn status<'p, S>(
         &self,
         kind: Kind,
         policy: &ParsedObject<'_, PolicySpec<S>>,
         problems: &[String],
         is_accepted: bool,
-        is_used: impl Fn(usize) -> bool,
+        target_state: impl Fn(usize) -> (bool, Option<&'p String>),
     ) -> Option<StatusUpdate<Value>> {
         let namespace = &policy.name.namespace;
         let key = (kind, policy.name.clone());
@@ -75,11 +75,26 @@ impl StatusContext<'_> {
         let entries = policy.spec.target_refs.iter().enumerate().map(|(index, target)| {
             let missing = target_problem(target, namespace, self.objects)
                 .or_else(|| foreign_gateway_problem(target, namespace, self.gateways));
-            let rejection = missing.as_ref().or(invalid.as_ref());
-            let conditions = policy_conditions(rejection, is_used(index), issue.as_deref(), &warnings);
-            (ancestor_ref(target, namespace), conditions, is_used(index))
+            let section = missing_section_message(target, namespace, self.objects);
+            let section = section.map(|message| Problem::new("TargetNotFound", message));
+            let rejection = missing.as_ref().or(invalid.as_ref()).or(section.as_ref());
+            let (is_used, own_issue) = target_state(index);
+            let issue = own_issue.or(issue.as_ref()).map(String::as_str);
+            let conditions = policy_conditions(rejection, is_used, issue, &warnings);
+            (ancestor_ref(target, namespace), conditions, is_used)
         });
-        policy_status(kind, policy, entries, self.options)
+        let mut entries: Vec<_> = entries.collect();
+        // Without an entry, `kubectl get` would show nothing, so a policy without targets is its own ancestor.
+        if entries.is_empty() {
+            let resource = kind.resource();
+            let reference = json!({"group": resource.group, "kind": resource.kind, "namespace": namespace, "name": policy.name.name});
+            let conditions = vec![
+                Condition::new("Accepted", invalid.as_ref()),
+                Condition::new("Enforced", Some(&Problem::new("NotReached", NO_TARGET_MESSAGE))),
+            ];
+            entries.push((reference, conditions, false));
+        }
+        policy_status(kind, policy, entries.into_iter(), self.options)
     }
 }
 
@@ -108,7 +123,11 @@ fn policy_status<S>(
         })
     };
     let entries = entries.filter(|(reference, _, is_used)| *is_used || !is_enforced_by_another(reference));
+    let mut entries: Vec<_> = entries.collect();
+    // If more routes name the policy than a status can list, it shows those with a problem.
+    entries.sort_by_key(|(_, conditions, _)| conditions.iter().all(Condition::is_true));
     let entries = entries
+        .into_iter()
         .take(ANCESTORS_MAX)
         .map(|(reference, conditions, _)| StatusEntry {
             controller: options.controller.clone(),

@@ -18,6 +18,10 @@ const TARGET_KINDS: [Kind; 5] = [
     Kind::Service,
 ];
 
+/// The problem of a `RoutePolicy` that applies to nothing.
+pub(super) const NO_TARGET_MESSAGE: &str =
+    "it has no target; name it in an ExtensionRef filter of a route, or set `targetRefs`";
+
 /// The policies of one kind that target each object, or a named section of it.
 pub(crate) struct TargetIndex {
     policy_kind: Kind,
@@ -78,7 +82,7 @@ pub(crate) fn target_key(target: &PolicyTarget, policy: &Name) -> Option<ObjectK
     Some((target_kind(target)?, Name::new(&*policy.namespace, &*target.name)))
 }
 
-/// Reports the targets of `policy` that do not exist or are not supported.
+/// Reports the targets of `policy` that do not exist or are not supported, and a policy without any.
 pub(crate) fn report_invalid_targets<S>(
     kind: Kind,
     policy: &ParsedObject<'_, PolicySpec<S>>,
@@ -86,6 +90,9 @@ pub(crate) fn report_invalid_targets<S>(
     unenforced: &mut UnenforcedMessages,
 ) {
     let namespace = &policy.name.namespace;
+    if policy.spec.target_refs.is_empty() {
+        unenforced.add((kind, policy.name.clone()), NO_TARGET_MESSAGE.to_owned());
+    }
     for target in &policy.spec.target_refs {
         let problem = target_problem(target, namespace, objects).map(|problem| problem.message);
         let problem = problem.or_else(|| missing_section_message(target, namespace, objects));

@@ -35,6 +35,10 @@ impl Condition {
         }
     }
 
+    pub(crate) fn is_true(&self) -> bool {
+        self.is_true
+    }
+
     /// Creates a `True` condition with the reason and message of `problem`.
     pub(crate) fn new_true(r#type: &'static str, problem: Problem) -> Self {
         Self {

@@ -17,6 +17,8 @@ pub(crate) use diagnostics::{Diagnostics, Warnings};
 pub use events::Event;
 pub(crate) use events::{ADVISORY_REASON, StatusCollector};
 pub use status::StatusUpdate;
-pub(crate) use status::{ANCESTORS_MAX, StatusEntry, multi_controller_status, updated_status};
+pub(crate) use status::{
+    ANCESTORS_MAX, StatusEntry, multi_controller_status, unenforced_condition, updated_status,
+};
 pub(crate) use unenforced::UnenforcedMessages;
 pub use unenforced::UnenforcedObject;

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::conditions::{Condition, merge_conditions};
 use crate::options::Options;
-use crate::resources::{CanonicalJson, Kind, Metadata, Name};
+use crate::resources::{CanonicalJson, Kind, Metadata, Name, array_items};
 
 /// The desired `status` of an object.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,7 +51,7 @@ pub(crate) struct StatusEntry {
 }
 
 /// Returns the status of a route or policy, in which each controller has its own entries. The entries of other controllers keep
-/// their content and order. Returns `None` if Weir has no entries to write or remove.
+/// their content. Returns `None` if Weir has no entries to write or remove.
 pub(crate) fn multi_controller_status(
     kind: Kind,
     object: (&Name, &Metadata),
@@ -82,6 +82,13 @@ pub(crate) fn multi_controller_status(
         }
     }
     entries.extend(new.into_iter().map(|one| entry(one, &Value::Null)));
+    // A column of `kubectl get` shows only the first match of its path, so a target on which a policy is not enforced comes first.
+    entries.sort_by_key(|entry| unenforced_condition(entry).is_none());
     entries.truncate(max);
     Some(updated_status(kind, object, status, json!({list: entries})))
+}
+
+/// Returns the condition `Enforced` of one ancestor of a policy, if it is false.
+pub(crate) fn unenforced_condition(ancestor: &Value) -> Option<&Value> {
+    array_items(&ancestor["conditions"]).find(|one| one["type"] == "Enforced" && one["status"] == "False")
 }

@@ -12,6 +12,9 @@ use crate::validation::dry_run;
 
 pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 
+/// The prefix of the Services that cert-manager creates for its HTTP-01 solver.
+const ACME_SOLVER_PREFIX: &str = "cm-acme-http-solver-";
+
 /// One translated rule of a route.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
@@ -38,6 +41,8 @@ pub(crate) struct Action {
     pub(crate) mirrors: Vec<(Upstream, String)>,
     /// The names of the `KongPlugin`s in the rule's `ExtensionRef` filters.
     pub(crate) kong_plugin_names: Vec<String>,
+    /// The names of the `RoutePolicy` objects in the rule's `ExtensionRef` filters.
+    pub(crate) route_policy_names: Vec<String>,
     /// The authentication service, and the `external_auth` section without `upstream`.
     pub(crate) external_auth: Option<Box<(Upstream, Item)>>,
     /// The response status if there is no usable backend.
@@ -70,6 +75,34 @@ impl Rule {
     pub(crate) fn is_for_plain_http(&self) -> bool {
         !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain_http)
     }
+
+    /// Whether the rule is needed over plain HTTP before a client can use HTTPS: it redirects to HTTPS, or solves an ACME challenge.
+    pub(crate) fn is_https_bootstrap(&self) -> bool {
+        match &self.action.filters.redirect {
+            Some(redirect) => text_at(&redirect.item, "scheme") == Some("https"),
+            None => self.is_acme_solver(),
+        }
+    }
+
+    /// Whether the rule only passes challenges to a solver. Filters and plugins could turn a challenge into any other request.
+    fn is_acme_solver(&self) -> bool {
+        let action = &self.action;
+        let is_challenge = |one: &Match| {
+            one.path.is_acme_challenge() && one.method.as_deref().is_none_or(|method| method == "GET")
+        };
+        let is_solver = |one: &Upstream| one.service.name.starts_with(ACME_SOLVER_PREFIX);
+        self.matches.iter().all(is_challenge)
+            && action.forwards_requests()
+            && action.upstreams().all(is_solver)
+            && action.backends.iter().all(|one| one.headers.is_none())
+            && action
+                .filters
+                .forwarding_settings
+                .iter()
+                .all(|(key, _)| key.ends_with("_timeout"))
+            && self.plugin_set_index == 0
+    }
+
     /// Omits the rule because the route table is full.
     pub(crate) fn omit_over_capacity(&mut self) {
         self.matches.clear();

@@ -1,6 +1,6 @@
 //! Applies the policies to the proxy routes, and closes each route on which one cannot be enforced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 use weir_config::sanitize_for_message;
@@ -34,16 +34,17 @@ impl RoutePolicies<'_> {
             let Some((route, rule)) = one.source_rule else {
                 continue;
             };
-            let route = &routes[route];
-            let attached = self.policies_for(one, route, &route.rules[rule]);
+            let (route, rule) = (&routes[route], &routes[route].rules[rule]);
+            let attached = self.policies_for(one, route, rule);
             self.used_targets.extend(&attached);
-            let policies = attached.iter().map(|(policy, _)| &self.policies[*policy]);
             let mut target = Target {
                 proxy_route: one,
                 route,
-                diagnostics,
+                policies: &self.policies,
+                attached: &attached,
+                problems: &mut self.target_problems,
             };
-            for (key, (setting, policy)) in target.merge_settings(policies) {
+            for (key, (setting, policy)) in target.merge_settings() {
                 if let Err(problem) = target.add_setting(key, setting, policy, kong) {
                     target.close(policy, &problem);
                 }
@@ -62,6 +63,11 @@ impl RoutePolicies<'_> {
             if let Some(error) = &one.policy_error {
                 diagnostics.warn(route.key(), error);
             }
+            // The route's status has this problem, which gives it an Event.
+            if let Some(missing) = self.missing_policy(route, rule) {
+                diagnostics.unenforced.add(route.key(), missing.message.clone());
+                one.policy_error = Some(missing.message);
+            }
         }
     }
 
@@ -76,34 +82,41 @@ impl RoutePolicies<'_> {
         if rule.is_for_plain_http() && rule.action.upstreams().next().is_none() {
             return Vec::new();
         }
-        let mut attached: Vec<_> = self.targets.inherited_by(one).collect();
+        let inherited = self.targets.inherited_by(one);
+        let mut attached: Vec<_> = inherited.filter(|_| !one.is_https_bootstrap).collect();
         attached.sort_by_key(|(policy, target)| {
             self.policies[*policy].object.spec.target_refs[*target]
                 .section_name
                 .is_some()
         });
-        for section in [None, Some(&*rule.label)] {
-            attached.extend(self.targets.for_target(route.kind, route.name, section));
-        }
+        attached.extend(self.targets.for_target(route.kind, route.name, None));
+        let of_rule = self.targets.for_target(route.kind, route.name, Some(&rule.label));
+        let required = self.filter_refs.of_rule(route, rule).flatten();
+        attached.extend(of_rule.chain(required).collect::<BTreeSet<_>>());
         attached
     }
 }
 
-/// A proxy route while its policies are applied.
+/// A proxy route while its policies are applied. Policies are identified by their index.
 struct Target<'t, 'r> {
     proxy_route: &'t mut ProxyRoute<'r>,
     route: &'t Route<'t>,
-    diagnostics: &'t mut Diagnostics,
+    policies: &'t [Policy<'t>],
+    /// The policy targets that apply to the route, in order of precedence.
+    attached: &'t [PolicyTargetId],
+    problems: &'t mut BTreeMap<PolicyTargetId, BTreeSet<String>>,
 }
 
 impl Target<'_, '_> {
     /// Returns each merged setting, with the last policy that contributed to it.
-    fn merge_settings<'p>(
-        &mut self,
-        policies: impl Iterator<Item = &'p Policy<'p>>,
-    ) -> BTreeMap<&'static str, (Item, &'p Policy<'p>)> {
-        let mut merged = BTreeMap::new();
-        for policy in policies {
+    fn merge_settings(&mut self) -> BTreeMap<&'static str, (Item, usize)> {
+        let (policies, mut merged, mut earlier) = (self.policies, BTreeMap::new(), Vec::new());
+        for &(index, _) in self.attached {
+            // A second use of a policy would conflict with those that have restricted it in between.
+            if earlier.contains(&index) {
+                continue;
+            }
+            let policy = &policies[index];
             if !policy.errors.is_empty() {
                 let name = policy.object.name;
                 self.proxy_route.policy_error = Some(format!(
@@ -111,19 +124,27 @@ impl Target<'_, '_> {
                 ));
             }
             for (key, own) in &policy.settings {
-                let (setting, source) = merged.entry(*key).or_insert_with(|| (own.clone(), policy));
-                let other = source.object.name;
+                let (setting, source) = merged.entry(*key).or_insert_with(|| (own.clone(), index));
                 match merge(key, setting, own) {
-                    Ok(combined) => (*setting, *source) = (combined, policy),
+                    Ok(combined) => (*setting, *source) = (combined, index),
                     Err(MergeError::Overridden) => {
-                        let message = format!("`{key}` is ignored where RoutePolicy `{other}` sets it");
-                        self.diagnostics.unenforced.add(policy.key(), message);
+                        let other = policies[*source].object.name;
+                        self.report(
+                            index,
+                            &format!("`{key}` is ignored where RoutePolicy `{other}` sets it"),
+                        );
                     }
-                    Err(MergeError::Conflict(path)) => {
-                        self.close(policy, &format!("`{path}` conflicts with RoutePolicy `{other}`; remove it, or use the same value or a subset of its entries"));
+                    Err(MergeError::Conflict { path, remedy }) => {
+                        let setter = earlier.iter().rfind(|one| has_path(&policies[**one], &path));
+                        let other = policies[*setter.unwrap_or(source)].object.name;
+                        self.close(
+                            index,
+                            &format!("`{path}` conflicts with RoutePolicy `{other}`; {remedy}"),
+                        );
                     }
                 }
             }
+            earlier.push(index);
         }
         merged
     }
@@ -132,7 +153,7 @@ impl Target<'_, '_> {
         &mut self,
         key: &'static str,
         mut setting: Item,
-        policy: &Policy<'_>,
+        policy: usize,
         kong: &KongConfig,
     ) -> Result<(), String> {
         let route = &mut *self.proxy_route;
@@ -150,7 +171,7 @@ impl Target<'_, '_> {
                 return Err("`external_auth` conflicts with `auth-url`; remove one of them".to_owned());
             }
             "external_auth" => {
-                route.action.to_mut().external_auth = policy
+                route.action.to_mut().external_auth = self.policies[policy]
                     .auth_service
                     .clone()
                     .map(|service| Box::new((service, setting.clone())));
@@ -161,11 +182,29 @@ impl Target<'_, '_> {
         outcome
     }
 
-    fn close(&mut self, policy: &Policy<'_>, problem: &str) {
+    fn close(&mut self, policy: usize, problem: &str) {
         let message = format!("{problem} ({} rejects requests with 503)", self.route.origin());
-        self.proxy_route.policy_error = Some(format!("RoutePolicy `{}`: {message}", policy.object.name));
-        self.diagnostics.unenforced.add(policy.key(), message);
+        let name = self.policies[policy].object.name;
+        self.proxy_route.policy_error = Some(format!("RoutePolicy `{name}`: {message}"));
+        self.report(policy, &message);
     }
+
+    /// Records `message` for the targets through which `policy` applies to the route.
+    fn report(&mut self, policy: usize, message: &str) {
+        for target in self.attached.iter().filter(|(index, _)| *index == policy) {
+            self.problems
+                .entry(*target)
+                .or_default()
+                .insert(message.to_owned());
+        }
+    }
+}
+
+/// Whether `policy` sets the key at the dotted `path`.
+fn has_path(policy: &Policy<'_>, path: &str) -> bool {
+    let mut keys = path.split('.');
+    let setting = keys.next().and_then(|key| policy.settings.get(key));
+    setting.is_some_and(|setting| keys.try_fold(setting, |item, key| item.get(key)).is_some())
 }
 
 /// Replaces each `SERVICE` or `SERVICE:PORT` in `llm.models` with the upstream of that backend of `action`. Only the route's own
@@ -183,7 +222,7 @@ fn resolve_models(llm: &mut Item, action: &Action) -> Result<(), String> {
         }) else {
             let shown = sanitize_for_message(backend);
             return Err(format!(
-                "llm.models: `{shown}` is not a backend of the rule; add it to `backendRefs`"
+                "llm.models: `{shown}` is not a backend of the rule; create the Service, and add it to `backendRefs`, with `weight: 0` if it serves only this model"
             ));
         };
         models.set(model, upstream.name());

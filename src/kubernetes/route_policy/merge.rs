@@ -7,13 +7,16 @@ use weir_config::document::Item;
 /// The keys of `auth` that admit requests without credentials. They apply only if both policies have them.
 const EXEMPTION_KEYS: [&str; 2] = ["anonymous", "options_pass"];
 
+/// The credential locations of an `auth` without `from`.
+const DEFAULT_LOCATIONS: [&str; 3] = ["basic", "bearer", "header:x-api-key"];
+
 /// The reason why a setting cannot apply as written.
 #[derive(Debug)]
 pub(super) enum MergeError {
     /// The inherited setting applies instead, and admits no client that this one rejects.
     Overridden,
     /// The key at this path differs, and a route cannot enforce both values.
-    Conflict(String),
+    Conflict { path: String, remedy: String },
 }
 
 /// YAML 1.1, which kubectl uses, reads `off` as `false`.
@@ -35,7 +38,7 @@ pub(super) fn merge(key: &str, inherited: &Item, own: &Item) -> Result<Item, Mer
         return Err(MergeError::Overridden);
     }
     if key == "external_auth" {
-        return Err(MergeError::Conflict(key.to_owned()));
+        return Err(conflict(key.to_owned(), Some(inherited)));
     }
     let mut merged = merge_sections(key, Some(inherited), own)?;
     for key in EXEMPTION_KEYS.iter().filter(|key| own.get(key).is_none()) {
@@ -58,12 +61,61 @@ fn merge_sections(path: &str, inherited: Option<&Item>, own: &Item) -> Result<It
             (_, Some(old)) if is_equal(old, value) => continue,
             ("auth.tokens" | "auth.tokens.claims", old) => merge_sections(&key_path, old, value)?,
             ("auth.deny", Some(old)) => Item::texts(value.origin(), texts(old).union(&texts(value))),
+            ("auth.from", old) => narrow_locations(old, value, needs_all_locations(&merged, own))?,
             (_, old) if only_restricts(&key_path, old, value) => value.clone(),
-            _ => return Err(MergeError::Conflict(key_path)),
+            (_, old) => return Err(conflict(key_path, old)),
         };
         merged.put(key, combined);
     }
     Ok(merged)
+}
+
+/// Whether the `auth` section `own` would weaken `inherited` by omitting a credential location. It would require fewer kinds of
+/// credentials, or forward hidden ones as anonymous requests.
+fn needs_all_locations(inherited: &Item, own: &Item) -> bool {
+    let is_on = |key| inherited.get(key).is_some_and(|value| !is_off(value));
+    is_on("each_kind") || (is_on("hide_credentials") && own.get("anonymous").is_some())
+}
+
+/// Returns `new`, if it has only credential locations that `old` has too.
+fn narrow_locations(old: Option<&Item>, new: &Item, needs_all: bool) -> Result<Item, MergeError> {
+    let normalize = |text: &str| match text.contains("header:") {
+        true => text.to_ascii_lowercase(),
+        false => text.to_owned(),
+    };
+    let inherited = old.map_or(DEFAULT_LOCATIONS.into(), texts);
+    let [inherited, own]: [BTreeSet<_>; 2] =
+        [inherited, texts(new)].map(|list| list.into_iter().map(normalize).collect());
+    if own == inherited || (!needs_all && own.is_subset(&inherited)) {
+        return Ok(new.clone());
+    }
+    let (amount, list) = (
+        if needs_all { "all" } else { "some" },
+        Vec::from_iter(inherited).join("`, `"),
+    );
+    Err(MergeError::Conflict {
+        path: "auth.from".to_owned(),
+        remedy: format!("remove it, or use {amount} of `{list}` and no others"),
+    })
+}
+
+/// Returns the conflict with the inherited value `old`, with the remedies that work for the key at `path`.
+fn conflict(path: String, old: Option<&Item>) -> MergeError {
+    let remedy = match old {
+        None => "remove it",
+        Some(_) if is_allowlist(&path) || path == "llm.models" => {
+            "remove it, or use only entries that the other policy has"
+        }
+        Some(_) => "remove it, or use the same value",
+    };
+    MergeError::Conflict {
+        path,
+        remedy: remedy.to_owned(),
+    }
+}
+
+fn is_allowlist(path: &str) -> bool {
+    path == "auth.allow" || path.starts_with("auth.tokens.claims.")
 }
 
 /// Whether replacing `old` with `new` admits no more requests. A key that is not listed here cannot be changed.
@@ -73,10 +125,7 @@ fn only_restricts(path: &str, old: Option<&Item>, new: &Item) -> bool {
         "auth.hide_credentials" | "llm.include_usage" => !is_off(new),
         "auth.options_pass" => is_off(new),
         "llm.models" => old.is_none_or(|old| includes(old, new)),
-        _ => {
-            let is_allowlist = path == "auth.allow" || path.starts_with("auth.tokens.claims.");
-            is_allowlist && old.is_none_or(|old| texts(new).is_subset(&texts(old)))
-        }
+        _ => is_allowlist(path) && old.is_none_or(|old| texts(new).is_subset(&texts(old))),
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{route_from_object, sanitize_for_message};
 
+use super::filter_refs::FilterRefs;
 use super::merge::is_off;
 use super::recorded_targets::RecordedTargets;
 use super::schema::SETTING_KEYS;
@@ -20,13 +21,22 @@ use crate::report::{StatusUpdate, UnenforcedMessages};
 use crate::resources::spec::policy::RoutePolicySpec;
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Kind, ObjectKey, Objects, ParsedObject, is_alphanumeric_or, origin};
+use crate::route_model::Route;
 use crate::route_table::PolicyTargetId;
 use crate::validation::dry_run::{self, STUB_UPSTREAM};
+
+/// The settings that authenticate requests.
+const AUTH_KEYS: [&str; 2] = ["auth", "external_auth"];
 
 /// All `RoutePolicy` objects, oldest first.
 pub(crate) struct RoutePolicies<'o> {
     pub(super) policies: Vec<Policy<'o>>,
     pub(crate) targets: TargetIndex,
+    pub(super) filter_refs: FilterRefs,
+    /// The conflicts and ignored settings of each policy target, which do not affect the policy's other targets.
+    pub(super) target_problems: BTreeMap<PolicyTargetId, BTreeSet<String>>,
+    /// Whether this node could not list the policies.
+    pub(super) may_lack_policies: bool,
     /// The policy targets that at least one route uses.
     pub(super) used_targets: BTreeSet<PolicyTargetId>,
     /// The targets of the policies that this node could not list.
@@ -36,6 +46,8 @@ pub(crate) struct RoutePolicies<'o> {
 /// One parsed `RoutePolicy`.
 pub(super) struct Policy<'o> {
     pub(super) object: ParsedObject<'o, RoutePolicySpec>,
+    /// The number of targets from `targetRefs`. The routes that name the policy in a filter follow them in `object`.
+    pub(super) written_target_count: usize,
     /// The valid settings. Closed routes keep them too, so that the rules that depend on them stay valid.
     pub(super) settings: BTreeMap<&'static str, Item>,
     /// The upstream of `external_auth`.
@@ -47,6 +59,7 @@ pub(super) struct Policy<'o> {
 impl<'o> RoutePolicies<'o> {
     pub(crate) fn read(
         objects: &'o Objects,
+        routes: &[Route<'_>],
         backends: BackendResolver<'_>,
         options: &Options,
         notes: &mut Vec<String>,
@@ -74,6 +87,9 @@ impl<'o> RoutePolicies<'o> {
         remove_invalid_settings(&mut policies);
         Self {
             unlisted: RecordedTargets::of_unlisted_policies(objects, options),
+            filter_refs: FilterRefs::resolve(routes, &mut policies),
+            target_problems: BTreeMap::new(),
+            may_lack_policies: objects.may_lack_route_policies,
             policies,
             targets,
             used_targets: BTreeSet::new(),
@@ -142,10 +158,14 @@ impl<'o> RoutePolicies<'o> {
         }
     }
 
-    /// Reports the targets that do not exist or are not supported.
+    /// Reports the targets that do not exist, are not supported or have a problem, and the policies without a target.
     pub(crate) fn report_invalid_targets(&self, objects: &Objects, unenforced: &mut UnenforcedMessages) {
         for policy in &self.policies {
             report_invalid_targets(Kind::RoutePolicy, &policy.object, objects, unenforced);
+        }
+        for ((policy, _), problems) in &self.target_problems {
+            let key = self.policies[*policy].key();
+            unenforced.extend(problems.iter().map(|problem| (key.clone(), problem.clone())));
         }
     }
 
@@ -156,7 +176,13 @@ impl<'o> RoutePolicies<'o> {
                 &policy.object,
                 &policy.errors,
                 policy.errors.is_empty(),
-                |target| self.used_targets.contains(&(index, target)),
+                |target| {
+                    let problems = self.target_problems.get(&(index, target));
+                    (
+                        self.used_targets.contains(&(index, target)),
+                        problems.and_then(BTreeSet::first),
+                    )
+                },
             )
         })
     }
@@ -165,8 +191,15 @@ impl<'o> RoutePolicies<'o> {
     pub(crate) fn record_targets(&self, services: &mut [Value]) {
         let mut recorded = self.unlisted.clone();
         for (policy, target) in &self.used_targets {
-            let object = &self.policies[*policy].object;
-            if let Some(key) = target_key(&object.spec.target_refs[*target], object.name) {
+            let Policy {
+                object,
+                written_target_count,
+                ..
+            } = &self.policies[*policy];
+            // A rule that names its policy is closed without a record.
+            if target < written_target_count
+                && let Some(key) = target_key(&object.spec.target_refs[*target], object.name)
+            {
                 recorded.insert(&key, object.name);
             }
         }
@@ -182,6 +215,7 @@ impl<'o> Policy<'o> {
                 .into_iter()
                 .filter_map(|key| Some((key, written.take(key)?)))
                 .collect(),
+            written_target_count: object.spec.target_refs.len(),
             auth_service: None,
             errors: Vec::new(),
             object,
@@ -205,6 +239,12 @@ impl<'o> Policy<'o> {
 
     pub(super) fn key(&self) -> ObjectKey {
         (Kind::RoutePolicy, self.object.name.clone())
+    }
+
+    /// Whether the policy requires authentication, or closes its targets.
+    pub(super) fn rejects_anonymous_requests(&self) -> bool {
+        let mut checks = AUTH_KEYS.iter().filter_map(|key| self.settings.get(key));
+        !self.errors.is_empty() || !checks.all(is_off)
     }
 
     fn reject(&mut self, problem: &str) {
@@ -242,11 +282,7 @@ pub(crate) fn protected_ingresses(objects: &Objects) -> BTreeSet<ObjectKey> {
     let mut protected = BTreeSet::new();
     for policy in objects.parse_each::<RoutePolicySpec>(Kind::RoutePolicy, &mut Vec::new()) {
         let settings = settings_of(&policy);
-        if !["auth", "external_auth"]
-            .iter()
-            .filter_map(|key| settings.get(key))
-            .all(is_off)
-        {
+        if !AUTH_KEYS.iter().filter_map(|key| settings.get(key)).all(is_off) {
             let targets = policy
                 .spec
                 .target_refs

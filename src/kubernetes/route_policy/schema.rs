@@ -26,7 +26,8 @@ pub(crate) fn spec_schema() -> Value {
     }
     let any_setting: Value = properties.keys().map(|key| json!({"required": [key]})).collect();
     properties.insert("targetRefs".to_owned(), TARGETS.schema());
-    json!({"type": "object", "required": ["targetRefs"], "anyOf": any_setting, "properties": properties})
+    // `targetRefs` is optional, because routes can name the policy in a filter.
+    json!({"type": "object", "anyOf": any_setting, "properties": properties})
 }
 
 /// Returns the first reason for which the API server, with kubectl's strict field validation, would reject this `spec`.

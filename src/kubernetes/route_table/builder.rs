@@ -24,6 +24,7 @@ struct RuleVariant {
     match_indexes: Vec<usize>,
     port: Option<u16>,
     listener_policies: ListenerPolicies,
+    is_https_bootstrap: bool,
     /// The index of the Gateway whose client certificate the backends get.
     client_cert_gateway_index: Option<usize>,
     /// Whether the backends are called over TLS because the listener uses TLS.
@@ -43,9 +44,20 @@ pub(crate) fn build<'r>(
         // Only the most specific listener serves a host.
         let listeners = socket.listeners_in(gateways);
         let covering = listeners.filter(|listener| listener.hostname.covers(host));
-        let listener = covering.max_by_key(|listener| listener.hostname.precedence());
-        let policies = listener.map(|listener| policies_of(gateway.object.name, listener));
-        policies.unwrap_or_default()
+        let Some(serving) = covering.max_by_key(|listener| listener.hostname.precedence()) else {
+            return ListenerPolicies::new();
+        };
+        // A host keeps the policies of its own listener while that is not served, such as after the loss of its Secret.
+        let replaced = gateway.listeners.iter().filter(|one| {
+            !one.is_programmed()
+                && one.port == socket.port
+                && one.hostname.covers(host)
+                && serving.hostname.covers(&one.hostname)
+        });
+        let listeners = replaced.chain([serving]);
+        listeners
+            .flat_map(|listener| policies_of(gateway.object.name, listener))
+            .collect()
     };
     let mut table = RouteTable::default();
     let mut sockets = ports_to_listen_on(gateways, entrances, &mut table.unserved_gateways);
@@ -152,6 +164,7 @@ fn split_into_variants(
     let needs_port = redirect.is_some_and(|redirect| redirect.uses_listener_port);
     let needs_client = rule.action.upstreams().any(Upstream::lacks_client_certificate);
     let may_follow_tls = rule.action.upstreams().any(|one| one.listener_tls.is_some());
+    let is_https_bootstrap = rule.is_https_bootstrap();
     let mut variants = BTreeMap::<RuleVariant, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
         for ((priority, _, matches), hosts) in claims.claim_matches(route, rule) {
@@ -165,6 +178,9 @@ fn split_into_variants(
                     hosts,
                     match_indexes: matches.clone(),
                     port: needs_port.then_some(socket.port),
+                    is_https_bootstrap: is_https_bootstrap
+                        && !socket.has_tls
+                        && limits.iter().any(|(kind, _)| *kind == Kind::RoutePolicy),
                     listener_policies: limits,
                     client_cert_gateway_index: (needs_client && socket.presents_backend_client_cert)
                         .then_some(socket.gateway_index),
@@ -213,17 +229,24 @@ fn proxy_route<'r>(
         name.push_str(&format!("_{number}"));
     }
     let indexes = variant.match_indexes.iter();
-    let matches = indexes.filter_map(|at| rule.matches.get(*at));
+    let mut matches: Vec<_> = indexes.filter_map(|at| rule.matches.get(*at)).cloned().collect();
+    // An ACME server validates with GET (RFC 8555 §8.3), so no other method is exempt.
+    if variant.is_https_bootstrap && action.filters.redirect.is_none() {
+        for one in &mut matches {
+            one.method = Some("GET".to_owned());
+        }
+    }
     ProxyRoute {
         rate_limit_counter_key: (key != name).then_some(key),
         name,
         origin: route.origin(),
         hosts: variant.hosts,
         listener_names: listeners,
-        matches: matches.cloned().collect(),
+        matches,
         priority: variant.priority,
         redirect_port: variant.port,
         listener_policies: variant.listener_policies,
+        is_https_bootstrap: variant.is_https_bootstrap,
         policy_settings: Vec::new(),
         policy_error: None,
         plugin_set_index: rule.plugin_set_index,

@@ -120,6 +120,7 @@ impl HostClaims {
             priority,
             redirect_port: None,
             listener_policies: BTreeSet::new(),
+            is_https_bootstrap: false,
             policy_settings: Vec::new(),
             policy_error: None,
             plugin_set_index: 0,

@@ -58,6 +58,8 @@ pub(crate) struct ProxyRoute<'r> {
     pub(super) redirect_port: Option<u16>,
     /// The policy targets on the route's Gateway or listener.
     pub(crate) listener_policies: ListenerPolicies,
+    /// Whether the route only redirects to HTTPS or solves ACME challenges, and so is exempt from the `RoutePolicy` of its listener.
+    pub(crate) is_https_bootstrap: bool,
     /// The settings from `RoutePolicy` objects.
     pub(crate) policy_settings: Vec<(&'static str, Item)>,
     /// The reason why a `RoutePolicy` cannot be enforced, so that the route rejects all requests.
@@ -110,6 +112,15 @@ impl RouteTable<'_> {
     pub(crate) fn listener_names(&self, is_selected: impl Fn(usize) -> bool) -> BTreeSet<String> {
         let ports = self.ports.iter().filter(|port| is_selected(port.gateway_index));
         ports.map(|port| port.name.clone()).collect()
+    }
+
+    /// Returns the Gateway index and the port number of each listener of `route`.
+    pub(crate) fn ports_of(&self, route: &ProxyRoute<'_>) -> impl Iterator<Item = (usize, u16)> {
+        let ports = self
+            .ports
+            .iter()
+            .filter(|port| route.listener_names.contains(&port.name));
+        ports.map(|port| (port.gateway_index, port.port))
     }
 
     /// Returns the names of each Ingress's proxy routes, except redirects.

@@ -12,6 +12,9 @@ mod kong;
 mod limit_policy;
 mod migration;
 mod node_conflicts;
+mod policy_listeners;
+mod policy_status;
+mod required_policy;
 mod route_policy;
 mod timeouts;
 

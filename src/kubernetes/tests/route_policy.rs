@@ -84,7 +84,9 @@ fn a_policy_protects_exactly_its_targets_and_closes_them_if_it_is_invalid() {
                     .summarize_conditions_of("RoutePolicy p0")
                     .ends_with(": Accepted Enforced")
             );
-            assert_eq!(cluster.events(), [""; 0]);
+            // Both rules are open on the other listener.
+            let open_rules = if target.ends_with("sectionName: b") { 2 } else { 0 };
+            assert_eq!(cluster.events().len(), open_rules, "{target}");
         }
         for invalid in [
             "auth: {alow: 'group:paid'}",
@@ -109,7 +111,9 @@ fn a_policy_protects_exactly_its_targets_and_closes_them_if_it_is_invalid() {
                     .summarize_conditions_of("RoutePolicy p0")
                     .ends_with("Accepted=Invalid Enforced=Invalid")
             );
-            assert_eq!(cluster.unenforced(), ["RoutePolicy infra/p0"]);
+            let open_route = target.ends_with("sectionName: b").then_some("HTTPRoute infra/a");
+            let reported: Vec<_> = open_route.into_iter().chain(["RoutePolicy infra/p0"]).collect();
+            assert_eq!(cluster.unenforced(), reported);
         }
     }
 }
@@ -123,6 +127,18 @@ fn a_route_can_restrict_the_policy_of_its_gateway() {
             "{from: jwt, optionsPass: true, anonymous: guest}",
             "on",
             json!({"from": "jwt"}),
+        ),
+        ("on", "{from: bearer}", json!({"from": "bearer"})),
+        (
+            "on",
+            "{from: 'header:X-Api-Key'}",
+            json!({"from": "header:X-Api-Key"}),
+        ),
+        ("{from: [jwt, bearer]}", "{from: jwt}", json!({"from": "jwt"})),
+        (
+            "{from: [jwt, bearer], tokens: {claims: {a: x}}}",
+            "{from: bearer}",
+            json!({"from": "bearer", "tokens": {"claims": {"a": "x"}}}),
         ),
         ("on", "{allow: 'group:a'}", json!({"allow": "group:a"})),
         (
@@ -159,6 +175,15 @@ fn a_route_that_would_weaken_the_policy_of_its_gateway_is_closed() {
         ("auth: on", "auth: {anonymous: guest}"),
         ("auth: on", "auth: {optionsPass: true}"),
         ("auth: {from: jwt}", "auth: {from: [jwt, bearer]}"),
+        ("auth: on", "auth: {from: 'query:key'}"),
+        (
+            "auth: {from: [basic, bearer], eachKind: true}",
+            "auth: {from: bearer}",
+        ),
+        (
+            "auth: {anonymous: guest, hideCredentials: true}",
+            "auth: {anonymous: guest, from: basic}",
+        ),
         ("auth: {from: jwt}", "auth: {tokens: {verify: none}}"),
         (
             "auth: {tokens: {claims: {a: x}}}",
@@ -183,6 +208,64 @@ fn a_route_that_would_weaken_the_policy_of_its_gateway_is_closed() {
             "{route} below {gateway}"
         );
         assert_eq!(cluster.unenforced()[0], "RoutePolicy infra/p0");
+    }
+}
+
+#[test]
+fn the_remedy_for_a_conflict_works() {
+    for (gateway, route, remedy, corrected) in [
+        (
+            "on",
+            "{from: jwt}",
+            "use some of `basic`, `bearer`, `header:x-api-key` and",
+            "{from: basic}",
+        ),
+        (
+            "{from: [basic, bearer], eachKind: true}",
+            "{from: basic}",
+            "use all of `basic`, `bearer` and",
+            "{from: [bearer, basic]}",
+        ),
+        (
+            "{allow: ['group:a', 'group:b']}",
+            "{allow: 'group:c'}",
+            "use only entries that the other policy has",
+            "{allow: 'group:b'}",
+        ),
+        (
+            "{from: jwt, tokens: {verify: [exp, nbf]}}",
+            "{tokens: {verify: exp}}",
+            "use the same value",
+            "{tokens: {verify: [exp, nbf]}}",
+        ),
+        (
+            "on",
+            "{hideCredentials: true, optionsPass: true}",
+            "remove it (",
+            "{hideCredentials: true}",
+        ),
+    ] {
+        let below_gateway = |auth| {
+            let (gateway, route) = (format!("auth: {gateway}"), format!("auth: {auth}"));
+            cluster_with(
+                &[
+                    (GATEWAY, &gateway),
+                    ("HTTPRoute, name: a", "llm: on"),
+                    (API_RULE, &route),
+                ],
+                "",
+            )
+        };
+        let events = below_gateway(route).events().concat();
+        assert!(
+            events.contains(remedy) && events.contains("with RoutePolicy `infra/p0`"),
+            "{events}"
+        );
+        assert_eq!(
+            access(&below_gateway(corrected)),
+            "auth auth auth open open",
+            "{corrected}"
+        );
     }
 }
 

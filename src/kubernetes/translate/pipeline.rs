@@ -108,7 +108,7 @@ fn run_pipeline(
     };
     let mut routes = routes::read_routes(objects, backends, &mut notes);
     let mut limits = LimitPolicies::read(objects, &mut notes);
-    let mut route_policies = RoutePolicies::read(objects, backends, options, &mut notes);
+    let mut route_policies = RoutePolicies::read(objects, &routes, backends, options, &mut notes);
     let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
     let mut attachments = attachment::attach_routes(&routes, &gateways, objects);
@@ -155,6 +155,13 @@ fn run_pipeline(
     route_policies.check_anonymous_consumers(&consumers);
     route_policies.attach(&mut table, &routes, &gateways, &kong_config, &mut diagnostics);
     route_policies.report_problems(&consumers, &mut diagnostics.unenforced);
+    route_policies.report_open_listeners(
+        &table,
+        (&routes, &attachments),
+        &gateways,
+        &kong_config,
+        &mut diagnostics,
+    );
     let assemble_routes = |table: &RouteTable<'_>, effects: &PolicyEffects| {
         let mut document = table.to_config_document(
             &gateways,
@@ -198,6 +205,7 @@ fn run_pipeline(
         }
         _ => PolicyWarnings::new(),
     };
+    limits.add_warnings(&mut warnings);
     route_policies.warn_of_missing_issuers(&consumers, &mut warnings);
     let mut config = validated.config.map(|(config, _)| config);
     if let (Ok(config), Some(node)) = (&config, &options.node_config) {
@@ -215,7 +223,9 @@ fn run_pipeline(
     if let (Some(outcomes), Ok(config)) = (outcomes, &config) {
         *outcomes = RouteOutcomes::new((&routes, &attachments), &table, (&effects, &rejected), config);
     }
-    for (route, rule) in table.omitted_rules {
+    let omitted_rules = table.omitted_rules;
+    route_policies.mark_unresolved(&mut routes);
+    for (route, rule) in omitted_rules {
         routes[route].rules[rule].omit_over_capacity();
     }
     for ((route, rule), message) in rejected {
@@ -261,7 +271,7 @@ fn run_pipeline(
     let kong_problems = &kong_config.object_problems;
     let kong_statuses = kong::build_status_updates(kong_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
-    // This runs after the statuses are built, so that a missing target does not affect the conditions of the other targets.
+    // This runs after the statuses are built, so that the problem of one target does not affect the conditions of the other targets.
     limits.report_invalid_targets(objects, &mut diagnostics.unenforced);
     route_policies.report_invalid_targets(objects, &mut diagnostics.unenforced);
     for (key, messages) in warnings {

@@ -19,6 +19,19 @@ pub(crate) const BATCH_SIZE: usize = 256;
 /// The name of the placeholder upstream that all routes use in a dry run.
 pub(crate) const STUB_UPSTREAM: &str = "judged";
 
+/// The places of the configuration file that remedies name, and their equivalents for a Kubernetes route.
+const REMEDY_PLACES: [(&str, &str); 3] = [
+    ("in `all_routes` or on a route", "in a RoutePolicy for the route"),
+    (
+        "`llm: on` on the route",
+        "`llm: on` in a RoutePolicy for the route",
+    ),
+    (
+        "`read_body` on the route",
+        "`readBody` in a RoutePolicy for the route",
+    ),
+];
+
 /// Validates `routes`, which have neither name nor hosts. Returns the error message of each, or `None` if it is valid.
 pub(crate) fn find_route_errors(routes: &[Item]) -> Vec<Option<String>> {
     find_problems(routes, &check_routes)
@@ -178,7 +191,12 @@ fn check_routes(routes: &[Item]) -> Result<(), ConfigErrors> {
 /// key.
 pub(crate) fn error_message(error: &ConfigError) -> String {
     let key = error.key.split_once("].").map_or("", |(_, key)| key);
-    let remedy = if error.remedy.is_empty() { "" } else { "; " };
+    let remedy = REMEDY_PLACES
+        .iter()
+        .fold(error.remedy.to_string(), |text, (file, policy)| {
+            text.replace(file, policy)
+        });
+    let separator = if remedy.is_empty() { "" } else { "; " };
     let colon = if key.is_empty() { "" } else { ": " };
-    format!("{key}{colon}{}{remedy}{}", error.problem, error.remedy)
+    format!("{key}{colon}{}{separator}{remedy}", error.problem)
 }

@@ -70,7 +70,6 @@ spec:
                   maxItems: 16
                   minItems: 1
                   type: array
-              required: [targetRefs]
               type: object
             status:
               properties:

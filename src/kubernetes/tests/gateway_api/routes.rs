@@ -125,7 +125,7 @@ fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
         (
             "filters: [{type: ExtensionRef, extensionRef: {group: a, kind: b, name: c}}]",
             "500",
-            "filter type ExtensionRef is not supported",
+            "filter type ExtensionRef supports only the kinds RoutePolicy",
         ),
         (
             "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Via, value: a}]}}]",
@@ -161,9 +161,14 @@ fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
             "a",
             &format!("parentRefs: [{{name: same}}], rules: [{broken}, {rest}]"),
         ));
+        let refs = if more.contains("ExtensionRef") {
+            "=InvalidKind"
+        } else {
+            ""
+        };
         assert_eq!(
             cluster.summarize_conditions_of("HTTPRoute a"),
-            "same: Accepted ResolvedRefs PartiallyInvalid(UnsupportedValue)",
+            format!("same: Accepted ResolvedRefs{refs} PartiallyInvalid(UnsupportedValue)"),
             "{more}"
         );
         let conditions = &cluster.object("HTTPRoute a")["status"]["parents"][0]["conditions"];
@@ -189,7 +194,7 @@ fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
         ));
         assert_eq!(
             cluster.summarize_conditions_of("HTTPRoute a"),
-            "same: Accepted=UnsupportedValue ResolvedRefs",
+            format!("same: Accepted=UnsupportedValue ResolvedRefs{refs}"),
             "{more}"
         );
         let answer = if answer == "500" { "500" } else { "404" };

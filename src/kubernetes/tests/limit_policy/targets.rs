@@ -127,7 +127,7 @@ fn an_invalid_policy_is_reported_and_affects_no_other() {
         (
             target_ref_yaml("HTTPRoute", "cart", "none"),
             "{windows: 5/minute}",
-            "cart: Accepted Enforced=NotReached",
+            "cart: Accepted=TargetNotFound Enforced=TargetNotFound",
         ),
         (
             target_ref_yaml("ConfigMap", "cart", ""),
