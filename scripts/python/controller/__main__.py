@@ -9,7 +9,18 @@ from conformance import report
 
 from .control_plane import control_plane
 
-PARTS = ("gateways", "examples", "ingresses", "protection", "policies", "isolation", "switches", "memory", "outage")
+PARTS = (
+    "gateways",
+    "examples",
+    "ingresses",
+    "protection",
+    "policies",
+    "required",
+    "isolation",
+    "switches",
+    "memory",
+    "outage",
+)
 BENCHMARKS = ("scale", "rewrites")
 
 

@@ -99,9 +99,11 @@ class ControlPlane:
         self._apply("--force-conflicts", *(f"--filename={component}/{name}.yaml" for name in names))
 
     def _apply(self, *args: str | Path) -> None:
+        self.kubectl("apply", "--server-side", "--validate=false", *args)
+
+    def kubectl(self, *args: str | Path) -> str:
         options: list[str | Path] = ["--kubeconfig", self.kubeconfig("admin"), "--cache-dir", self.folder / "cache"]
-        command = ["kubectl", *options, "apply", "--server-side", "--validate=false", *args]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        return subprocess.run(["kubectl", *options, *args], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 @contextmanager

@@ -31,6 +31,8 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
     policies += [policy({}), policy({"concurrent": 5, "one_of": "a"}), *odd_specs()]
     route_settings: list[Object] = [{}, {"auth": True}, {"readBody": 1024}, {"llm": "on", "external_auth": "off"}]
     policies += [objects.route_policy("weir", "a", **settings) for settings in route_settings]
+    specs_without_targets: list[Object] = [{"auth": "on"}, {"auth": "on", "targetRefs": []}]
+    policies += [objects.route_policy("weir", "a") | {"spec": spec} for spec in specs_without_targets]
     for number, one in enumerate(policies):
         one["metadata"] = {"namespace": "weir", "name": f"p{number}"}
     by_server = {one["metadata"]["name"] for one in policies if api_refusal(plane, one)}
@@ -44,7 +46,7 @@ def examples(plane: ControlPlane) -> tuple[list[Object], list[Object]]:
     """The rules in the manual and its example files, and its policies. kubectl parses the YAML."""
     documents = []
     for number, text in enumerate(yaml_texts()):
-        if "\nkind: LimitPolicy\n" in text:
+        if re.search("^kind: (Limit|Route)Policy$", text, re.MULTILINE):
             documents.append(text)
         elif found := re.search(r"^rules:.*\n(?:[ #-].*\n|\n)*", text, re.MULTILINE):
             documents.append(f"apiVersion: example/v1\nkind: Rules\nmetadata: {{name: r{number}}}\n{found[0]}")

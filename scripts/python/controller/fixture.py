@@ -6,8 +6,8 @@ import http.client
 import json
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -167,15 +167,20 @@ def eventually(report: Report, name: str, read: Callable[[], Any], wanted: objec
         report.check(name, True)
 
 
-@contextmanager
-def traffic(address: Address, path: str) -> Iterator[Counter[int]]:
+def traffic(address: Address, path: str) -> AbstractContextManager[Counter[int]]:
     """Sends requests back to back, and counts their statuses."""
+    return repeated(lambda: [get(address, path)[0]])
+
+
+@contextmanager
+def repeated(probe: Callable[[], Iterable[int]]) -> Iterator[Counter[int]]:
+    """Calls `probe` back to back, and counts the statuses that it returns."""
     statuses: Counter[int] = Counter()
     done = threading.Event()
 
     def send() -> None:
         while not done.is_set():
-            statuses[get(address, path)[0]] += 1
+            statuses.update(probe())
 
     sender = threading.Thread(target=send)
     sender.start()

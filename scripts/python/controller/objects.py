@@ -37,6 +37,13 @@ def route(namespace: str, name: str, service: str = "blue", plugins: str = "", p
     return made
 
 
+def require_policy(route: Object, policy: str) -> Object:
+    """Makes the first rule of `route` require the RoutePolicy `policy`."""
+    reference = {"group": "weir-gateway.github.io", "kind": "RoutePolicy", "name": policy}
+    route["spec"]["rules"][0]["filters"] = [{"type": "ExtensionRef", "extensionRef": reference}]
+    return route
+
+
 def ingress(namespace: str, name: str, path: str = "/", **annotations: str) -> Object:
     """An Ingress of ingress-nginx for the host `NAME.test`. Underscores in `annotations` stand for dashes."""
     backend = {"service": {"name": "blue", "port": {"number": 80}}}
