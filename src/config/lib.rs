@@ -14,7 +14,7 @@
 //! - `maxima`: the largest supported configuration.
 //! - `yaml`: bounds on the size, depth and aliases of YAML input.
 //! - `document`: builds a configuration in code.
-//! - `request`: path normalization and client IP resolution.
+//! - `request`: path normalization, route matching and client IP resolution.
 //!
 //! [`Layer::from_yaml`] parses a file, and [`Layer::set`] adds a flag or variable. [`Layer::over`] merges them: flags override
 //! the environment, which overrides the file. [`Config::resolve`] reads the typed values and validates them.

@@ -9,6 +9,7 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::{PathAndQuery, Uri};
 use weir_auth::Caller;
 use weir_config::request::path::{EscapedSlashes, PathError, RawPath, normalize, with_leading_slash};
+use weir_config::request::routing::without_port;
 use weir_config::{
     Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,
     RouteMatch, Target, UpstreamConfig, UpstreamHost, UrlScheme,
@@ -16,7 +17,6 @@ use weir_config::{
 
 use super::destination::NO_UPSTREAM_STATUS;
 use super::direct_response::{DirectResponse, StaticResponse};
-use super::matching::host::without_port;
 use super::rewrite::headers::apply_header_changes;
 use super::rewrite::path::{removed_prefix, rewrite_path};
 use super::rewrite::query::rewrite_query;

@@ -3,10 +3,10 @@
 use http::Method;
 use http::header::COOKIE;
 use weir_config::request::path::PathComparison;
+use weir_config::request::routing::{matches_header, matches_query};
 use weir_config::{PathMatch, RouteMatch, RuleDefinition};
 
 use super::subject::{MatchTarget, RequestAttrs, TargetReading};
-use crate::route::matching::candidate::{matches_header, matches_query};
 
 /// One `matches` list, of which a request must meet any entry.
 pub(super) struct MatchList {

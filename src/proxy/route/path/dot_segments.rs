@@ -5,7 +5,7 @@
 
 use super::readings::RouteTable;
 use crate::rate_limit::charge::ChargePlan;
-use crate::route::matching::candidate::MatchInput;
+use crate::route::MatchInput;
 use crate::route::state::RouteState;
 
 /// Returns whether the dot segments in the raw path `sent` can be forwarded unchanged. That is safe if no server's

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use weir_config::request::path::{PathComparison, RequestPath};
+use weir_config::request::routing::Router;
 use weir_config::{Config, PathMatch, RouteAction, RouteConfig, SplitAction};
-
-use crate::route::matching::router::Router;
 
 /// The routes and `path:` selectors under all comparisons.
 pub(crate) struct PathIndex {

@@ -7,11 +7,10 @@ use smallvec::SmallVec;
 use weir_config::request::path::{
     PathComparison, PathSyntax, RequestPath, decode_text, toggle_trailing_slash,
 };
+use weir_config::request::routing::{MatchCandidate, MatchInput, MatchedRoute, Router};
 use weir_config::{Config, PathMatch, literal_prefix};
 
 use super::index::{FoldedTable, PathIndex, is_alias};
-use crate::route::matching::candidate::{MatchCandidate, MatchInput};
-use crate::route::matching::router::{MatchedRoute, Router};
 use crate::route::state::RouteState;
 
 /// A path above this length may have only [`LONG_PATH_SYNTAXES_MAX`] syntaxes, because each costs several passes over it.

@@ -8,14 +8,13 @@ use std::cmp::Reverse;
 use http::Method;
 use weir_auth::{AuthConfig, TokenPolicy};
 use weir_config::request::path::{PathComparison, PathSyntax, RawPath, RequestPath, with_leading_slash};
+use weir_config::request::routing::{MatchInput, MatchedRoute};
 use weir_config::{Changes, PathChange, PathMatch, RouteAction, RouteConfig};
 use weir_core::IdentityHasher;
 
 use super::readings::{AmbiguousPath, Reading, Readings, RouteTable, Spelling, last_parameter};
 use crate::rate_limit::charge::{CapturedValues, ChargePlan, ReadingPlan, TargetReading};
 use crate::route::destination::Destination;
-use crate::route::matching::candidate::MatchInput;
-use crate::route::matching::router::MatchedRoute;
 use crate::route::rewrite::path::rewrite_path;
 use crate::route::state::RouteState;
 

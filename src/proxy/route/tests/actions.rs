@@ -9,7 +9,7 @@ fn resolve_target(settings: &str, url: &str) -> String {
     let routes = parse_routes(&format!("- {{name: r, {settings}}}\n"));
     let request = Request::new(url, &[]);
     let path = request.path();
-    let router = Router::new(&routes);
+    let router = build_router(&routes);
     let hit = router.find(&request.match_input(&path)).expect("a route");
     let states = build_route_states(&routes);
     let asked = ActionInput {

@@ -211,7 +211,7 @@ proptest! {
         let text = &converted.yaml;
         let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{text}"));
         let config = config.map_err(|errors| TestCaseError::fail(format!("{errors}\n{text}")))?;
-        let router = Router::new(&config.routes);
+        let router = build_router(&config.routes);
         for request in requests {
             let path = request.path();
             let hit = router.find(&request.match_input(&path));

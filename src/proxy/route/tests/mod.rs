@@ -51,12 +51,10 @@ fn build_route_states(routes: &[RouteConfig]) -> Vec<RouteState> {
     routes.iter().map(state).collect()
 }
 
-impl Router {
-    /// Creates a router for one unnamed listener.
-    fn new(routes: &[RouteConfig]) -> Self {
-        let listener = SocketAddr::from(([127, 0, 0, 1], 80));
-        Self::for_listeners(routes, &[listener.into()])
-    }
+/// Creates a router for one unnamed listener.
+fn build_router(routes: &[RouteConfig]) -> Router {
+    let listener = SocketAddr::from(([127, 0, 0, 1], 80));
+    Router::for_listeners(routes, &[listener.into()])
 }
 
 /// A request as a client writes it: `METHOD HOST/PATH?QUERY` and its header fields.

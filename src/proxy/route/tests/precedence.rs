@@ -135,7 +135,7 @@ fn the_most_specific_match_takes_the_request() {
         (".shop.test/cart", &[], "any-shop"),
     ];
     let routes = parse_routes(ROUTES);
-    let router = Router::new(&routes);
+    let router = build_router(&routes);
     for (line, fields, expected) in cases {
         let request = Request::new(line, fields);
         assert_eq!(
@@ -153,7 +153,7 @@ fn what_no_match_takes_has_no_route() {
          - {name: b, upstream: app, path: /y, methods: GET}\n\
          - {name: c, upstream: app, path_regex: '/z[0-9]'}\n",
     );
-    let router = Router::new(&routes);
+    let router = build_router(&routes);
     for line in ["a.test/", "b.test/x", "POST h/y", "h/y/", "h/z", "h/z1/", "h/"] {
         assert_eq!(
             Request::new(line, &[]).matched_route_name(&router, &routes),

@@ -230,7 +230,7 @@ proptest! {
         routes in prop::collection::vec(route_strategy(), 0..12),
         requests in prop::collection::vec(request_strategy(), 1..12),
     ) {
-        let router = Router::new(&routes);
+        let router = build_router(&routes);
         for request in requests {
             let path = request.path();
             let found = router.find(&request.match_input(&path)).map(|hit| hit.route);

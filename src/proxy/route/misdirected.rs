@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use weir_config::Config;
-
-use super::host::normalize_host;
+use weir_config::request::routing::normalize_host;
 
 /// Returns whether `server_name` (SNI) and `host` select different Gateway listeners on the port of `listener`.
 pub(crate) fn is_misdirected(config: &Config, listener: usize, server_name: &str, host: &str) -> bool {

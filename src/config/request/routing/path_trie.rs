@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::str::Split;
 use std::sync::Arc;
 
-use weir_config::PathMatch;
+use crate::PathMatch;
 
 use super::candidate::{MatchCandidate, MatchInput};
 
 /// A path index. It stores indexes into a candidate list that is passed to every call. Clones share unchanged nodes.
 #[derive(Clone, Default)]
-pub(crate) struct PathTrie {
+pub(super) struct PathTrie {
     root: TrieNode,
     regex_matches: Vec<usize>,
 }
@@ -38,7 +38,7 @@ struct Search<'s> {
 
 impl PathTrie {
     /// Adds the candidate at `index`, whose path condition is `path`.
-    pub(crate) fn insert(&mut self, path: &PathMatch, index: usize, candidates: &[MatchCandidate]) {
+    pub(super) fn insert(&mut self, path: &PathMatch, index: usize, candidates: &[MatchCandidate]) {
         let indexes = match path {
             PathMatch::Regex(_) => &mut self.regex_matches,
             PathMatch::Exact(path) => &mut self.node_mut(Some(path)).exact_matches,
@@ -59,7 +59,8 @@ impl PathTrie {
     }
 
     /// Returns the index of the matching candidate with the highest precedence.
-    pub(crate) fn find(&self, candidates: &[MatchCandidate], request: &MatchInput<'_>) -> Option<usize> {
+    #[inline]
+    pub(super) fn find(&self, candidates: &[MatchCandidate], request: &MatchInput<'_>) -> Option<usize> {
         let search = Search {
             candidates,
             regex_matches: &self.regex_matches,
@@ -69,7 +70,7 @@ impl PathTrie {
     }
 
     /// Returns whether paths under `directory` could match different routes. `directory` has no trailing slash.
-    pub(crate) fn matches_may_differ_under(&self, directory: &str) -> bool {
+    pub(super) fn matches_may_differ_under(&self, directory: &str) -> bool {
         let node = self.node(directory);
         let is_divided = |node: &TrieNode| {
             !(node.children.is_empty()
@@ -80,7 +81,7 @@ impl PathTrie {
     }
 
     /// Returns the candidates with the condition `path`. All regular expressions share one list.
-    pub(crate) fn matches_at(&self, path: &PathMatch) -> Option<&[usize]> {
+    pub(super) fn matches_at(&self, path: &PathMatch) -> Option<&[usize]> {
         Some(match path {
             PathMatch::Regex(_) => &self.regex_matches,
             PathMatch::Exact(path) => &self.node(path)?.exact_matches,
@@ -117,6 +118,7 @@ impl PathTrie {
 impl Search<'_> {
     /// Returns the best match at or below `node` along the request's path: an exact path, then a regular expression, then the
     /// longest prefix.
+    #[inline]
     fn descend(&self, node: &TrieNode, mut rest: Split<'_, char>) -> Option<usize> {
         let deeper = match rest.next() {
             None => self
@@ -136,6 +138,7 @@ impl Search<'_> {
             .or_else(|| self.first_match(&node.prefix_matches))
     }
 
+    #[inline]
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
         let is_match =
             |index: &usize| matches!(self.candidates.get(*index), Some(one) if one.matches(self.request));
@@ -158,6 +161,7 @@ impl TrieNode {
     }
 
     /// Returns the partial-segment matches that are prefixes of `path`, which must pass through this node.
+    #[inline]
     fn partial_matches<'n>(&'n self, path: &'n str) -> impl Iterator<Item = &'n [usize]> {
         let below = path.get(self.path_len..).and_then(|rest| rest.strip_prefix('/'));
         let is_prefix = move |part: &str| below.is_some_and(|rest| rest.starts_with(part));
@@ -168,6 +172,7 @@ impl TrieNode {
 }
 
 /// Splits an absolute path into its segments. A trailing slash produces an empty last segment.
+#[inline]
 fn segments(path: &str) -> Split<'_, char> {
     path.strip_prefix('/').unwrap_or(path).split('/')
 }

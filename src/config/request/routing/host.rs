@@ -4,20 +4,24 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 /// The host of a request, which is normalized only if a rule counts by it.
-pub(crate) struct RequestHost<'h> {
+pub struct RequestHost<'h> {
     sent: &'h str,
     lowercase: OnceCell<String>,
 }
 
 impl<'h> RequestHost<'h> {
-    pub(crate) fn new(sent: &'h str) -> Self {
+    /// Wraps the host as the client sent it.
+    #[inline]
+    pub fn new(sent: &'h str) -> Self {
         Self {
             sent,
             lowercase: OnceCell::new(),
         }
     }
 
-    pub(crate) fn normalized(&self) -> &str {
+    /// Returns the result of [`normalize_host`].
+    #[inline]
+    pub fn normalized(&self) -> &str {
         match normalize_host(self.sent) {
             Cow::Borrowed(host) => host,
             Cow::Owned(host) => self.lowercase.get_or_init(|| host),
@@ -26,7 +30,8 @@ impl<'h> RequestHost<'h> {
 }
 
 /// Returns `host` in lowercase, without a port or a trailing dot.
-pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
+#[inline]
+pub fn normalize_host(host: &str) -> Cow<'_, str> {
     let host = without_port(host);
     let host = host.strip_suffix('.').unwrap_or(host);
     // There is no early exit, so that the loop is vectorized.
@@ -40,7 +45,8 @@ pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
 }
 
 /// Removes the port, if any, from `host:port` or `[v6]:port`.
-pub(crate) fn without_port(host: &str) -> &str {
+#[inline]
+pub fn without_port(host: &str) -> &str {
     match memchr::memrchr2(b':', b']', host.as_bytes()) {
         Some(at) if host.as_bytes().get(at) == Some(&b':') => host.get(..at).unwrap_or(host),
         _ => host,

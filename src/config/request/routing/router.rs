@@ -17,8 +17,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crate::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 use smallvec::{SmallVec, smallvec};
-use weir_config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 
 use super::candidate::{MatchCandidate, MatchInput};
 use super::host::normalize_host;
@@ -28,7 +28,7 @@ use super::path_trie::PathTrie;
 const HOST_BYTES_MAX: usize = 253;
 
 /// The searchable index of all routes.
-pub(crate) struct Router {
+pub struct Router {
     candidates: Vec<MatchCandidate>,
     /// Whether any path condition differs from its written form.
     is_folded: bool,
@@ -53,16 +53,17 @@ struct HostIndex {
 
 /// The route that matched a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MatchedRoute<'t> {
+pub struct MatchedRoute<'t> {
     /// The index of the route in the configuration.
-    pub(crate) route: usize,
+    pub route: usize,
     /// The path condition that matched.
-    pub(crate) path: &'t PathMatch,
+    pub path: &'t PathMatch,
 }
 
 impl MatchCandidate {
     /// Returns the route, with the path condition as it is written.
-    pub(crate) fn matched(&self) -> MatchedRoute<'_> {
+    #[inline]
+    pub fn matched(&self) -> MatchedRoute<'_> {
         MatchedRoute {
             route: self.route,
             path: self.written_path.as_deref().unwrap_or(&self.conditions.path),
@@ -71,12 +72,13 @@ impl MatchCandidate {
 }
 
 impl Router {
-    pub(crate) fn for_listeners(routes: &[RouteConfig], listeners: &[ListenerConfig]) -> Self {
+    /// Indexes `routes` as they are written.
+    pub fn for_listeners(routes: &[RouteConfig], listeners: &[ListenerConfig]) -> Self {
         Self::with_paths(routes, listeners, |_, path| Some(path.clone()))
     }
 
     /// Indexes each match by the path condition that `fold` returns for it, and omits it for `None`.
-    pub(crate) fn with_paths(
+    pub fn with_paths(
         routes: &[RouteConfig],
         listeners: &[ListenerConfig],
         fold: impl Fn(&RouteConfig, &PathMatch) -> Option<PathMatch> + Copy,
@@ -130,7 +132,8 @@ impl Router {
     }
 
     /// Returns the route that matches `request`.
-    pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
+    #[inline]
+    pub fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
         let find = |table: &PathTrie| table.find(&self.candidates, request);
         let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
         let mut ranks = ranks.iter();
@@ -143,10 +146,8 @@ impl Router {
     }
 
     /// Returns the match for `request`, and the matches that tie with it because folding has made their paths equal.
-    pub(crate) fn find_all(
-        &self,
-        request: &MatchInput<'_>,
-    ) -> impl Iterator<Item = &MatchCandidate> + use<'_> {
+    #[inline]
+    pub fn find_all(&self, request: &MatchInput<'_>) -> impl Iterator<Item = &MatchCandidate> + use<'_> {
         let ranks = self.routes_by_listener.get(request.listener_index).into_iter();
         let found = ranks.flat_map(|index| &index.0).find_map(|(_, hosts)| {
             hosts.find_by_host(request.host, |table| {
@@ -177,7 +178,7 @@ impl Router {
     }
 
     /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
-    pub(crate) fn routes_may_differ_under(&self, request: &MatchInput<'_>, directory: &str) -> bool {
+    pub fn routes_may_differ_under(&self, request: &MatchInput<'_>, directory: &str) -> bool {
         let routes_differ_within = |table: &PathTrie| table.matches_may_differ_under(directory).then_some(0);
         let index = self.routes_by_listener.get(request.listener_index);
         let mut ranks = index.into_iter().flat_map(|index| &index.0);
