@@ -9,6 +9,7 @@ mod listeners;
 mod llm;
 mod matches;
 mod messages;
+mod open_routes;
 mod options;
 mod ratelimit;
 mod routes;

@@ -7,7 +7,7 @@ use crate::model::surroundings::HostInfo;
 
 const STRICT_UPSTREAMS: &str = "routing: {tolerant_upstreams: false}";
 
-fn collect_warnings(text: &str) -> Vec<String> {
+pub(super) fn collect_warnings(text: &str) -> Vec<String> {
     let layer = Layer::from_yaml("w.yaml", text).unwrap();
     let surroundings = HostInfo {
         host_name: Some("a".to_owned()),
@@ -205,7 +205,7 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
         ),
         (
             route_yaml("path: /a, auth: on}, {name: s, upstream: app, priority: 1, query: {bot: '1'}"),
-            "under a condition that clients control",
+            "`GET /a` with the parameter `bot`",
         ),
         (two_rules_yaml("for: 'header:user-agent=*Bot*'"), "is not a wildcard"),
         (two_rules_yaml("for: 'path:/login'"), "`/login/` avoids `path:/login`"),

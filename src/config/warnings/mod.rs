@@ -13,7 +13,9 @@
 //! - `authentication`: ineffective credential checks.
 //! - `auth_cache`: cache keys that omit an input of the service.
 //! - `headers`: headers that are read before Weir sets them.
-//! - `precedence`: shadowed access rules.
+//! - `open_routes`: routes that take requests from protected ones.
+//! - `precedence`: protected routes that never match.
+//! - `probe`: sample requests, and the routes that they reach.
 //! - `spellings`: restrictions that letter case, a trailing slash or HEAD avoids.
 //! - `deployment`: node settings.
 //! - `unused`: settings that another one disables.
@@ -29,8 +31,10 @@ mod forward_auth;
 mod headers;
 mod key_sources;
 mod llm;
+mod open_routes;
 mod paths;
 mod precedence;
+mod probe;
 mod routes;
 mod rules;
 mod spellings;
@@ -75,7 +79,7 @@ impl Config {
         }
         headers::check_rules(self, &mut warnings);
         headers::check_routing(self, &mut warnings);
-        precedence::check(self, &mut warnings);
+        open_routes::check(self, &mut warnings);
         spellings::check(self, &mut warnings);
         deployment::check(self, &mut warnings);
         unused::check(self, &mut warnings);
@@ -144,7 +148,7 @@ impl Config {
         self.first_warning(&[
             headers::check_rules,
             key_sources::check,
-            precedence::check_unconditional,
+            precedence::check,
             deployment::check_trusted_proxies,
         ])
     }

@@ -1,6 +1,5 @@
-//! Warns about routes whose access rules are bypassed, because a route with a higher `priority` takes their requests.
-
-use http::Method;
+//! Finds protected routes that never match, because an open route with a higher `priority` takes all their requests. This is
+//! cheap enough for `weir status`, which also covers generated routes; `open_routes` has the complete check.
 
 use super::Warnings;
 use crate::Config;
@@ -11,20 +10,12 @@ use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
 const ROUTE_COMPARISONS_MAX: usize = 1000;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
-    // Clients choose their method, headers, query and scheme. Only CORS preflights are expected to skip authentication.
-    check_matches(config, |one| one.methods != [Method::OPTIONS], warnings);
-}
-
-/// Warns only about routes that never match.
-pub(super) fn check_unconditional(config: &Config, warnings: &mut Warnings<'_>) {
-    check_matches(config, is_unconditional, warnings);
-}
-
-fn check_matches(config: &Config, is_checked: fn(&RouteMatch) -> bool, warnings: &mut Warnings<'_>) {
     let matches = config.routes.iter().filter(|route| !has_access_rules(route));
     let matches = matches.flat_map(|route| route.matches.iter().map(move |one| (route, one)));
     let open: Vec<_> = matches
-        .filter(|(route, one)| one.priority > 0 && route.upstreams().next().is_some() && is_checked(one))
+        .filter(|(route, one)| {
+            one.priority > 0 && route.upstreams().next().is_some() && is_unconditional(one)
+        })
         .take(ROUTE_COMPARISONS_MAX)
         .collect();
     let routes = config.routes.iter().enumerate();
@@ -34,19 +25,12 @@ fn check_matches(config: &Config, is_checked: fn(&RouteMatch) -> bool, warnings:
                 theirs.priority > one.priority
                     && includes(&other.hosts, &route.hosts)
                     && includes(&other.listeners, &route.listeners)
-                    && overlaps(&theirs.methods, &one.methods)
-                    && overlaps(theirs.scheme.as_slice(), one.scheme.as_slice())
                     && includes_path(&theirs.path, &one.path)
             })
         });
-        if let Some((other, theirs)) = bypass {
-            let condition = if is_unconditional(theirs) {
-                ""
-            } else {
-                " under a condition that clients control"
-            };
+        if let Some((other, _)) = bypass {
             let problem = format!(
-                "the access rules of route `{}` are bypassed: route `{}` has none, and takes its requests by `priority`{condition}",
+                "the access rules of route `{}` are bypassed: route `{}` has none, and takes its requests by `priority`",
                 route.name, other.name
             );
             let remedy = "give this route the higher `priority`";

@@ -1,15 +1,15 @@
 //! Warns that another spelling of a request avoids its restrictions, unless `routing.tolerant_upstreams` is set either way.
-
-use std::cmp::Reverse;
+//! With that setting, warns about routes that block a spelling, and thus all others.
 
 use http::Method;
 use weir_rules::Selector;
 
 use super::Warnings;
-use super::precedence::{has_access_rules, overlaps};
+use super::precedence::has_access_rules;
+use super::probe::Prober;
 use super::rules::applies_to;
-use crate::model::routes::route::{HostMatch, PathMatch, RouteAction, RouteConfig, RouteMatch};
-use crate::request::path::toggle_trailing_slash;
+use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch};
+use crate::request::path::{PathComparison, toggle_trailing_slash};
 use crate::text::scalars::sanitize_for_message;
 use crate::{Config, literal_prefix};
 
@@ -18,9 +18,10 @@ const COMPARISONS_MAX: usize = 1_000_000;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let routing = warnings.source.root.get("routing");
-    if config.extensions.has_tolerant_upstreams
-        || routing.is_some_and(|it| it.node.get("tolerant_upstreams").is_some())
-    {
+    if config.extensions.has_tolerant_upstreams {
+        return check_blocked_spellings(config, warnings);
+    }
+    if routing.is_some_and(|it| it.node.get("tolerant_upstreams").is_some()) {
         return;
     }
     if let Some(bypass) = route_bypass(config)
@@ -37,6 +38,44 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
+/// Warns about expressions such as `/.+/` and `.*[A-Z].*` on routes that reject.
+fn check_blocked_spellings(config: &Config, warnings: &mut Warnings<'_>) {
+    let without_case = PathComparison {
+        decodes: false,
+        ignores_case: true,
+    };
+    for (index, route) in config
+        .routes
+        .iter()
+        .enumerate()
+        .filter(|(_, route)| rejects(route))
+    {
+        let mut regexes = route
+            .matches
+            .iter()
+            .map(|one| &one.path)
+            .filter(|path| matches!(path, PathMatch::Regex(_)));
+        let blocked = regexes.find_map(|regex| {
+            let (start, folded) = (regex.literal_start(), regex.folded(without_case));
+            let path = format!("{}page", if start.is_empty() { "/" } else { start });
+            let is_blocked = folded.accepts(&path) || folded.accepts(&format!("{path}/"));
+            (is_blocked && !regex.accepts(&path)).then_some(path)
+        });
+        if let Some(path) = blocked {
+            let problem = format!(
+                "route `{}` also rejects paths such as `{}`, because `routing.tolerant_upstreams` ignores letter case and a trailing slash",
+                route.name,
+                sanitize_for_message(&path)
+            );
+            warnings.add(
+                &format!("routes[{index}]"),
+                problem,
+                "remove the route, or list the paths that it must reject",
+            );
+        }
+    }
+}
+
 fn route_bypass(config: &Config) -> Option<String> {
     let has_own_rules = config
         .limits
@@ -49,18 +88,27 @@ fn route_bypass(config: &Config) -> Option<String> {
         .filter(|route| has_own_rules || has_access_rules(route) || rejects(route));
     let matches = routes.flat_map(|route| route.matches.iter().map(move |one| (route, one)));
     let mut matches = matches.take(COMPARISONS_MAX / (1 + config.routes.len() + config.limits.rules.len()));
+    let prober = Prober::new(config);
     matches.find_map(|(route, one)| {
+        let mut samples = prober.samples([(route, one); 2]);
         other_spellings(one).into_iter().find_map(|(method, path)| {
-            let other = best_route(config, route, method, &path)?;
             let shown = sanitize_for_message(&path);
-            (reaches_upstream_of(config, other, route) && lacks_restrictions(config, other, route)).then(
-                || {
-                    format!(
-                        "`{method} {shown}` avoids the restrictions of route `{}`",
-                        route.name
-                    )
-                },
-            )
+            let is_bypass = samples.iter_mut().any(|sample| {
+                (sample.method, sample.path) = (method.clone(), path.clone());
+                let other = prober
+                    .ranking(sample)
+                    .next()
+                    .map(|best| &config.routes[best.route]);
+                other.is_some_and(|other| {
+                    reaches_upstream_of(config, other, route) && lacks_restrictions(config, other, route)
+                })
+            });
+            is_bypass.then(|| {
+                format!(
+                    "`{method} {shown}` avoids the restrictions of route `{}`",
+                    route.name
+                )
+            })
         })
     })
 }
@@ -147,52 +195,14 @@ fn other_spellings(one: &RouteMatch) -> Vec<(&Method, String)> {
     all
 }
 
-/// Returns the route that takes a request to the hosts and listeners of `near`, if it has no particular headers or query.
-fn best_route<'c>(
-    config: &'c Config,
-    near: &RouteConfig,
-    method: &Method,
-    path: &str,
-) -> Option<&'c RouteConfig> {
-    let has_wildcard =
-        |route: &RouteConfig| !route.hosts.iter().all(|host| matches!(host, HostMatch::Exact(_)));
-    let routes = config.routes.iter().filter(|route| {
-        !route.terms.tls_passthrough
-            && (overlaps(&route.hosts, &near.hosts) || has_wildcard(route))
-            && overlaps(&route.listeners, &near.listeners)
-    });
-    let matches = routes.flat_map(|route| route.matches.iter().map(move |one| (route, one)));
-    let matches = matches.filter(|(route, one)| {
-        // A client avoids a redirect to HTTPS by using HTTPS.
-        (one.scheme.is_none() || route.upstreams().next().is_some())
-            && (route.name == near.name || (one.headers.is_empty() && one.query.is_empty()))
-            && one.accepts_method(method)
-            && one.path.accepts(path)
-    });
-    let best = matches.min_by_key(|(route, one)| {
-        let path_rank = match &one.path {
-            PathMatch::Exact(_) => (2, 0),
-            PathMatch::Regex(_) => (1, 0),
-            PathMatch::Prefix(prefix) | PathMatch::Start(prefix) => (0, prefix.len()),
-        };
-        Reverse((
-            one.priority,
-            route.hosts == near.hosts,
-            path_rank,
-            !one.methods.is_empty(),
-        ))
-    });
-    best.map(|(route, _)| route)
-}
-
 /// Returns whether `route` blocks its paths, rather than only a scheme.
-fn rejects(route: &RouteConfig) -> bool {
+pub(super) fn rejects(route: &RouteConfig) -> bool {
     route.matches.iter().any(|one| one.scheme.is_none())
         && matches!(&route.action, RouteAction::Respond(response) if response.status.is_client_error())
 }
 
 /// Returns whether `route` can reach the server that `restricted` protects.
-fn reaches_upstream_of(config: &Config, route: &RouteConfig, restricted: &RouteConfig) -> bool {
+pub(super) fn reaches_upstream_of(config: &Config, route: &RouteConfig, restricted: &RouteConfig) -> bool {
     match &route.action {
         RouteAction::Respond(response) => {
             response.status.is_success() && !config.downstream.forward_auth_listeners.is_empty()
@@ -203,10 +213,12 @@ fn reaches_upstream_of(config: &Config, route: &RouteConfig, restricted: &RouteC
     }
 }
 
+/// Returns whether `theirs` is set, and differs from `own`.
+pub(super) fn lacks<T: PartialEq>(own: Option<&T>, theirs: Option<&T>) -> bool {
+    theirs.is_some() && own != theirs
+}
+
 fn lacks_restrictions(config: &Config, route: &RouteConfig, restricted: &RouteConfig) -> bool {
-    fn lacks<T: PartialEq>(own: Option<&T>, theirs: Option<&T>) -> bool {
-        theirs.is_some() && own != theirs
-    }
     let [own, theirs] = [&route.terms, &restricted.terms];
     let mut rules = config.limits.rules.iter().filter(|rule| !rule.options.shadow);
     rejects(restricted)

@@ -30,10 +30,11 @@ struct TrieNode {
 }
 
 /// One lookup: a request and the candidates that it is tested against.
-struct Search<'s> {
+struct Search<'s, F> {
     candidates: &'s [MatchCandidate],
     regex_matches: &'s [usize],
     request: &'s MatchInput<'s>,
+    is_eligible: F,
 }
 
 impl PathTrie {
@@ -58,13 +59,19 @@ impl PathTrie {
         indexes.insert(at, index);
     }
 
-    /// Returns the index of the matching candidate with the highest precedence.
+    /// Returns the index of the matching candidate with the highest precedence, among those that are eligible.
     #[inline]
-    pub(super) fn find(&self, candidates: &[MatchCandidate], request: &MatchInput<'_>) -> Option<usize> {
+    pub(super) fn find(
+        &self,
+        candidates: &[MatchCandidate],
+        request: &MatchInput<'_>,
+        is_eligible: impl Fn(&MatchCandidate) -> bool,
+    ) -> Option<usize> {
         let search = Search {
             candidates,
             regex_matches: &self.regex_matches,
             request,
+            is_eligible,
         };
         search.descend(&self.root, segments(request.path))
     }
@@ -115,7 +122,7 @@ impl PathTrie {
     }
 }
 
-impl Search<'_> {
+impl<F: Fn(&MatchCandidate) -> bool> Search<'_, F> {
     /// Returns the best match at or below `node` along the request's path: an exact path, then a regular expression, then the
     /// longest prefix.
     #[inline]
@@ -140,8 +147,7 @@ impl Search<'_> {
 
     #[inline]
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
-        let is_match =
-            |index: &usize| matches!(self.candidates.get(*index), Some(one) if one.matches(self.request));
+        let is_match = |index: &usize| matches!(self.candidates.get(*index), Some(one) if (self.is_eligible)(one) && one.matches(self.request));
         indexes.iter().copied().find(is_match)
     }
 }

@@ -134,15 +134,25 @@ impl Router {
     /// Returns the route that matches `request`.
     #[inline]
     pub fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
-        let find = |table: &PathTrie| table.find(&self.candidates, request);
-        let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
-        let mut ranks = ranks.iter();
-        let found = ranks.find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
-        let candidate = self.candidates.get(found?)?;
+        let candidate = self.find_among(request, |_| true)?;
         Some(MatchedRoute {
             route: candidate.route,
             path: &candidate.conditions.path,
         })
+    }
+
+    /// Returns the match that `request` would have if only the eligible ones existed.
+    #[inline]
+    pub(crate) fn find_among(
+        &self,
+        request: &MatchInput<'_>,
+        is_eligible: impl Fn(&MatchCandidate) -> bool,
+    ) -> Option<&MatchCandidate> {
+        let find = |table: &PathTrie| table.find(&self.candidates, request, &is_eligible);
+        let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
+        let mut ranks = ranks.iter();
+        self.candidates
+            .get(ranks.find_map(|(_, hosts)| hosts.find_by_host(request.host, find))?)
     }
 
     /// Returns the match for `request`, and the matches that tie with it because folding has made their paths equal.
@@ -151,7 +161,7 @@ impl Router {
         let ranks = self.routes_by_listener.get(request.listener_index).into_iter();
         let found = ranks.flat_map(|index| &index.0).find_map(|(_, hosts)| {
             hosts.find_by_host(request.host, |table| {
-                let best = &self.candidates[table.find(&self.candidates, request)?];
+                let best = &self.candidates[table.find(&self.candidates, request, |_| true)?];
                 let mut all: SmallVec<[_; 2]> = smallvec![best];
                 let peers = self
                     .is_folded

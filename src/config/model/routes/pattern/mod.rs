@@ -1,6 +1,7 @@
 //! Anchored regular expressions, and replacements for their matches.
 
 mod cache;
+pub(crate) mod samples;
 
 use std::fmt;
 use std::ops::Range;

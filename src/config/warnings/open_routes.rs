@@ -1,0 +1,337 @@
+//! Warns about a route that takes requests from a protected route, and lacks its access rules.
+
+use std::collections::HashSet;
+
+use http::Method;
+use weir_rules::RuleScope;
+
+use super::Warnings;
+use super::precedence::{has_access_rules, overlaps};
+use super::probe::{MatchOfRoute, Prober, Sample};
+use super::rules::applies_to;
+use super::spellings::{lacks, reaches_upstream_of, rejects};
+use crate::text::scalars::sanitize_for_message;
+use crate::tree::Node;
+use crate::{Config, HostMatch, PathMatch, RouteConfig, RouteMatch, RuleDefinition};
+
+/// The maximum number of pairs of matches that are compared, to keep the start of a node with many routes fast.
+const COMPARISONS_MAX: usize = 25_000_000;
+/// The number of groups in which a protected route looks for its equals.
+const SHARED_GROUPS_MAX: usize = 64;
+/// The keys of which a route needs one to check credentials.
+const CREDENTIAL_KEYS: [&str; 3] = ["auth", "basic_auth", "external_auth"];
+
+struct Check<'c> {
+    config: &'c Config,
+    prober: Prober<'c>,
+    /// The routes as they are written, in the order of `config.routes`.
+    written: &'c [Node],
+    /// The names of the routes that a rule names, with whether the rule counts failed logins.
+    limited: HashSet<(&'c str, bool)>,
+    /// The enforced rules with a denylist that apply to only some routes.
+    denylists: Vec<&'c RuleDefinition>,
+}
+
+/// An access rule that a route lacks.
+enum Gap<'c> {
+    Setting(&'static str),
+    Denylist(&'c RuleDefinition),
+    Rejection,
+}
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let check = Check::new(config, &warnings.source.root);
+    let groups = check.protected_matches();
+    let mut comparisons = 0;
+    for (index, route) in config.routes.iter().enumerate() {
+        if groups.is_empty() || !reaches_upstream_of(config, route, route) || check.is_declared_public(index)
+        {
+            continue;
+        }
+        let key = format!("routes[{index}]");
+        let protected = groups
+            .iter()
+            .filter(|group| check.gap(index, group[0].0).is_some());
+        for one in route
+            .matches
+            .iter()
+            .filter(|one| check.may_take_requests((route, one)))
+        {
+            comparisons += protected.clone().map(Vec::len).sum::<usize>() + groups.len();
+            if comparisons > COMPARISONS_MAX || check.prober.is_exhausted() {
+                let problem =
+                    "too many routes to compare: this and later ones may take requests from protected routes";
+                return warnings.add(
+                    &key,
+                    problem,
+                    "set `auth` on each route, to `off` if it is public",
+                );
+            }
+            if let Some((sample, victim, gap)) = protected
+                .clone()
+                .flatten()
+                .find_map(|other| check.find_bypass(index, one, *other))
+            {
+                let (lacks, remedy) = gap.describe();
+                let problem = format!(
+                    "the access rules of route `{}` are bypassed: route `{}` takes {}, and {lacks}",
+                    victim.name,
+                    route.name,
+                    sample.describe()
+                );
+                warnings.add(
+                    &key,
+                    problem,
+                    &format!("{remedy}, or set `auth: off` if it is meant to be public"),
+                );
+                break;
+            }
+        }
+    }
+}
+
+impl<'c> Check<'c> {
+    fn new(config: &'c Config, root: &'c Node) -> Self {
+        let rules = &config.limits.rules;
+        let mut limited = HashSet::new();
+        for rule in rules {
+            if let RuleScope::Routes(names) = &rule.scope {
+                let counts_failed_logins = rule.counts_failed_logins(rules);
+                limited.extend(names.iter().map(|name| (name.as_str(), counts_failed_logins)));
+            }
+        }
+        let denylists = rules.iter().filter(|rule| {
+            !rule.options.shadow && !rule.deny_selectors.is_empty() && rule.scope != RuleScope::Everything
+        });
+        Self {
+            config,
+            prober: Prober::new(config),
+            written: root.get("routes").map_or(&[], |routes| routes.node.elements()),
+            limited,
+            denylists: denylists.collect(),
+        }
+    }
+
+    fn is_protected(&self, route: &RouteConfig) -> bool {
+        // A catch-all route that rejects is the default for unknown paths, from which every route takes requests.
+        let blocks = rejects(route) && route.matches.iter().all(|one| *one != RouteMatch::default());
+        has_access_rules(route) || blocks || self.denylists.iter().any(|rule| applies_to(&rule.scope, route))
+    }
+
+    /// Returns the matches of protected routes. The routes of a group have the same protection, so most need no comparison.
+    fn protected_matches(&self) -> Vec<Vec<MatchOfRoute<'c>>> {
+        let protection = |route: &'c RouteConfig| {
+            let terms = &route.terms;
+            let denylists = Vec::from_iter(self.denylists.iter().map(|rule| applies_to(&rule.scope, route)));
+            (
+                &route.auth,
+                &terms.basic_auth,
+                &terms.external_auth,
+                &terms.ip_restriction,
+                &terms.user_agents,
+                rejects(route),
+                denylists,
+            )
+        };
+        let mut groups: Vec<(_, Vec<_>)> = Vec::new();
+        for route in self.config.routes.iter().filter(|route| self.is_protected(route)) {
+            let (own, matches) = (protection(route), route.matches.iter().map(|one| (route, one)));
+            match groups
+                .iter_mut()
+                .take(SHARED_GROUPS_MAX)
+                .find(|(known, _)| *known == own)
+            {
+                Some((_, group)) => group.extend(matches),
+                None => groups.push((own, matches.collect())),
+            }
+        }
+        groups.into_iter().map(|(_, group)| group).collect()
+    }
+
+    /// Returns whether the route at `index` has its own `key`, rather than the one of `all_routes` or none.
+    fn sets(&self, index: usize, key: &str) -> bool {
+        self.written
+            .get(index)
+            .is_some_and(|route| route.get(key).is_some())
+    }
+
+    fn is_declared_public(&self, index: usize) -> bool {
+        self.config.routes[index].auth.is_none() && self.sets(index, "auth")
+    }
+
+    /// Returns false for CORS preflights, and for a plain path, which can only be an exception to a shorter one.
+    fn may_take_requests(&self, (route, one): MatchOfRoute<'_>) -> bool {
+        let is_plain = matches!(one.path, PathMatch::Exact(_) | PathMatch::Prefix(_))
+            && route.hosts.is_empty()
+            && *one
+                == RouteMatch {
+                    path: one.path.clone(),
+                    ..RouteMatch::default()
+                };
+        one.methods != [Method::OPTIONS] && (!is_plain || self.exists_for_a_rule((route, one)))
+    }
+
+    /// Returns whether the author may have added the route only to limit its requests. A login page has to be public.
+    fn exists_for_a_rule(&self, (route, one): MatchOfRoute<'_>) -> bool {
+        self.config.extensions.read_body(route).is_some()
+            || self.limited.contains(&(&*route.name, false))
+            || (self.limited.contains(&(&*route.name, true)) && !matches!(one.path, PathMatch::Exact(_)))
+    }
+
+    /// Returns a request for both matches that reaches the route at `index`, with the route that loses it.
+    fn find_bypass(
+        &self,
+        index: usize,
+        one: &RouteMatch,
+        other: MatchOfRoute<'_>,
+    ) -> Option<(Sample, &'c RouteConfig, Gap<'c>)> {
+        let route = &self.config.routes[index];
+        let mut starts = one
+            .path
+            .literal_start()
+            .bytes()
+            .zip(other.1.path.literal_start().bytes());
+        if !starts.all(|(a, b)| a.eq_ignore_ascii_case(&b))
+            || have_other_hosts(route, other.0)
+            || self.is_exception((route, one), other)
+        {
+            return None;
+        }
+        let usual = [Method::GET, Method::POST, Method::DELETE];
+        let methods = one.methods.iter().chain(&other.1.methods).chain(&usual);
+        let methods = methods
+            .filter(|it| *it != Method::OPTIONS && one.accepts_method(it) && other.1.accepts_method(it));
+        let paths = self.prober.common_paths([&one.path, &other.1.path]);
+        for mut sample in self.prober.samples([(route, one), other]) {
+            for (method, path) in methods
+                .clone()
+                .flat_map(|method| paths.iter().map(move |path| (method, path)))
+            {
+                (sample.method, sample.path) = (method.clone(), path.clone());
+                if let Some((victim, gap)) = self.victim(index, &sample) {
+                    return Some((sample, victim, gap));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the protected route from which the route at `index` takes `sample`, unless a route makes it public on purpose.
+    fn victim(&self, index: usize, sample: &Sample) -> Option<(&'c RouteConfig, Gap<'c>)> {
+        let routes = &self.config.routes;
+        let mut ranking = self.prober.ranking(sample);
+        let mut winners = vec![ranking.next().filter(|best| best.route == index)?];
+        for next in ranking {
+            let route = &routes[next.route];
+            if self.is_protected(route) {
+                let is_intended = winners.iter().any(|it| {
+                    self.is_declared_public(it.route)
+                        || self.is_exception((&routes[it.route], &it.conditions), (route, &next.conditions))
+                });
+                return self
+                    .gap(index, route)
+                    .filter(|_| !is_intended)
+                    .map(|gap| (route, gap));
+            }
+            winners.push(next);
+        }
+        None
+    }
+
+    /// Returns an access rule of `protected` that the route at `index` neither has nor replaces with its own.
+    fn gap(&self, index: usize, protected: &RouteConfig) -> Option<Gap<'c>> {
+        let route = &self.config.routes[index];
+        let [own, theirs] = [&route.terms, &protected.terms];
+        // An `auth` with an anonymous consumer is no stricter than another one.
+        let auth = protected
+            .auth
+            .as_ref()
+            .filter(|it| route.auth.is_none() || it.anonymous.is_none() || !it.allow.is_empty());
+        let settings = [
+            ("auth", lacks(route.auth.as_ref(), auth)),
+            (
+                "basic_auth",
+                lacks(own.basic_auth.as_ref(), theirs.basic_auth.as_ref()),
+            ),
+            (
+                "external_auth",
+                lacks(own.external_auth.as_ref(), theirs.external_auth.as_ref()),
+            ),
+            (
+                "ip_restriction",
+                lacks(own.ip_restriction.as_ref(), theirs.ip_restriction.as_ref()),
+            ),
+            (
+                "user_agents",
+                lacks(own.user_agents.as_ref(), theirs.user_agents.as_ref()),
+            ),
+        ];
+        let checks_credentials =
+            route.auth.is_some() || own.basic_auth.is_some() || own.external_auth.is_some();
+        let has_own_credentials =
+            checks_credentials && CREDENTIAL_KEYS.iter().any(|key| self.sets(index, key));
+        let is_replaced =
+            |key| self.sets(index, key) || (has_own_credentials && CREDENTIAL_KEYS.contains(&key));
+        let setting = settings
+            .into_iter()
+            .find(|(key, is_lacking)| *is_lacking && !is_replaced(*key));
+        let mut denylists = self.denylists.iter();
+        setting
+            .map(|(key, _)| Gap::Setting(key))
+            .or_else(|| {
+                denylists
+                    .find(|rule| applies_to(&rule.scope, protected) && !applies_to(&rule.scope, route))
+                    .map(|rule| Gap::Denylist(rule))
+            })
+            .or_else(|| (rejects(protected) && !has_access_rules(route)).then_some(Gap::Rejection))
+    }
+
+    /// Returns whether the first match is clearly meant as an exception to the second: it spells out a part of its paths, or it
+    /// is another site.
+    fn is_exception(&self, (route, one): MatchOfRoute<'_>, (protected, theirs): MatchOfRoute<'_>) -> bool {
+        let is_other_site = one.priority <= theirs.priority
+            && !route.hosts.is_empty()
+            && !route.hosts.iter().any(|host| protected.hosts.contains(host))
+            && !reaches_upstream_of(self.config, route, protected);
+        let is_below = |start: &str| {
+            start.trim_end_matches('/').len() > theirs.path.literal_start().trim_end_matches('/').len()
+                && theirs.path.accepts(start)
+        };
+        is_other_site
+            || (!self.exists_for_a_rule((route, one))
+                && match &one.path {
+                    PathMatch::Exact(path) => {
+                        is_below(path)
+                            || (one.path != theirs.path && one.headers.is_empty() && one.query.is_empty())
+                    }
+                    PathMatch::Prefix(start) | PathMatch::Start(start) => is_below(start),
+                    PathMatch::Regex(pattern) => pattern.literal_starts().iter().all(|start| is_below(start)),
+                })
+    }
+}
+
+impl Gap<'_> {
+    /// Returns the end of the problem, and the remedy.
+    fn describe(&self) -> (String, String) {
+        match self {
+            Self::Setting(key) => (format!("lacks its `{key}`"), format!("set `{key}` on this route")),
+            Self::Denylist(rule) => {
+                let name = sanitize_for_message(&rule.name);
+                (
+                    format!("lacks the `deny` of rule `{name}`"),
+                    "add this route to the rule".to_owned(),
+                )
+            }
+            Self::Rejection => (
+                "does not reject it".to_owned(),
+                "give the other route a higher `priority`".to_owned(),
+            ),
+        }
+    }
+}
+
+/// Returns whether both routes list only exact names, and none in common.
+fn have_other_hosts(route: &RouteConfig, other: &RouteConfig) -> bool {
+    let mut hosts = route.hosts.iter().chain(&other.hosts);
+    !overlaps(&route.hosts, &other.hosts) && hosts.all(|host| matches!(host, HostMatch::Exact(_)))
+}
