@@ -127,6 +127,17 @@ fn an_address_file_is_rejected_if_it_is_blank_ambiguous_or_too_long() {
             .to_string();
         assert!(error.starts_with("a:2:1: invalid address"), "{error}");
     }
+    for line in ["203.0.113.0/2", "10.1.0.0/1", "2001:db8::/4", "2001:db8::1/12"] {
+        let error = AddressFile::parse("a", &format!("::1\n{line}"))
+            .unwrap_err()
+            .to_string();
+        assert!(error.starts_with("a:2:1: the range"), "{error}");
+    }
+    AddressFile::parse(
+        "a",
+        "0.0.0.0/0\n224.0.0.0/4\n10.1.2.3/8\nfc00::/7\n2001:db8::1/32",
+    )
+    .unwrap();
     AddressFile::parse("a", " \n").unwrap_err();
     AddressFile::parse("a", "# none").unwrap();
     AddressFile::parse("a", &"::1\n".repeat(100_000)).unwrap();

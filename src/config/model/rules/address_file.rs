@@ -58,6 +58,17 @@ impl AddressFile {
                     "write one address, CIDR range or `FIRST-LAST` per line, and start other text with `#`",
                 ));
             };
+            if is_cut_off(line) {
+                let problem = format!(
+                    "the range `{}` seems to be cut off",
+                    sanitize_for_message(line.trim())
+                );
+                return Err(error(
+                    number,
+                    problem,
+                    "download the file again, or write the first address of the range",
+                ));
+            }
             ranges.extend(found);
             if ranges.len() > RANGES_MAX {
                 return Err(error(
@@ -95,6 +106,15 @@ impl fmt::Debug for AddressFile {
 /// Returns whether editors, spreadsheets or the concatenation of files can leave `char` around a value.
 fn is_padding(char: char) -> bool {
     char.is_whitespace() || matches!(char, '"' | '\'' | ',' | '\u{feff}' | '\u{200b}' | '\u{1a}')
+}
+
+/// Returns whether `line` has a range such as `203.0.113.0/2`: as large as the block of a whole registry, and with an address that
+/// is not its first. A partial download leaves this of `203.0.113.0/24`.
+fn is_cut_off(line: &str) -> bool {
+    line.trim_matches(is_padding).parse::<IpNet>().is_ok_and(|range| {
+        let length_min = if range.addr().is_ipv4() { 8 } else { 13 };
+        range.prefix_len() < length_min && range != range.trunc()
+    })
 }
 
 /// Returns the ranges of `line`, or `None` if it is invalid.
