@@ -13,7 +13,7 @@ use hyper::body::Body as _;
 use weir_auth::Caller;
 use weir_node::history::RequestDetails;
 
-use super::{forward_auth, validate};
+use super::{forward_auth, method, validate};
 use crate::client_ip::{X_FORWARDED_FOR, client_ip, hop_addresses, sole_address_in_header};
 use crate::connection::Connection;
 use crate::local_reply::{Rejection, ReplyFormat};
@@ -81,6 +81,7 @@ impl<'c> RequestContext<'c> {
             let restored = forward_auth::restore_original_request(request, peer, config.client_ip_header());
             invalid = restored.err().map(Box::new);
         }
+        method::normalize_case(request.method_mut());
         Self {
             listener_index: listener,
             is_forward_auth,

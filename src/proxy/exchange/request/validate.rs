@@ -6,6 +6,7 @@ use http::{Method, Request, Version};
 use hyper::body::Body;
 use weir_config::ProxyConfig;
 
+use super::method::is_misspelled_head;
 use crate::local_reply::Rejection;
 use crate::protocol::headers::{expect, hop_by_hop};
 use crate::protocol::http1::{Violation, authority_is_valid, target};
@@ -21,6 +22,9 @@ pub(crate) fn validate_request<B: Body>(
 ) -> Result<Option<HeaderValue>, Rejection> {
     if matches!(*request.method(), Method::CONNECT | Method::TRACE) {
         return Err(Rejection::MethodNotAllowed);
+    }
+    if is_misspelled_head(request.method()) {
+        return Err(Rejection::BadRequest("the method HEAD must be in uppercase"));
     }
     if has_too_many_headers(request.headers(), config.headers_max) {
         return Err(Rejection::TooManyHeaders);

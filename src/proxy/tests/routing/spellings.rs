@@ -121,3 +121,27 @@ async fn forward_auth_restricts_all_spellings_on_routes_without_an_upstream() {
         assert_eq!(send_get(&gateway, "/", &fields).await.status(), status, "{path}");
     }
 }
+
+#[tokio::test]
+async fn a_known_method_in_another_case_keeps_its_restrictions() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let config = format!(
+        "routes: [{{name: writes, methods: [POST, PURGE], auth: on, upstream: up}}, {REST}]\n\
+        rules: [{{name: r, matches: [{{methods: PATCH}}], windows: 1/year}}]"
+    );
+    let gateway = Gateway::start(upstream.address, &config);
+    for (method, status, forwarded) in [
+        ("post", 401, ""),
+        ("Purge", 401, ""),
+        ("patch", 200, "PATCH /"),
+        ("PATCH", 429, ""),
+        ("trace", 405, ""),
+        ("head", 400, ""),
+        ("custom", 200, "custom /"),
+    ] {
+        let response =
+            with_timeout(gateway.send_request(&format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
+        assert_eq!(response.status(), status, "{method}");
+        assert!(response.body_text().starts_with(forwarded), "{method}");
+    }
+}
