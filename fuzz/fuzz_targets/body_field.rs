@@ -5,6 +5,6 @@
 mod reference;
 
 use libfuzzer_sys::fuzz_target;
-use weir_proxy::body_field::{FieldError, FieldValue, normalize};
+use weir_proxy::body_field::{FieldError, FieldValue, Folding, normalize};
 
 fuzz_target!(|body: &[u8]| reference::assert_matches_other_parsers(body));

@@ -10,6 +10,7 @@ use weir_core::clients::{has_non_client_key, parent_rule_name};
 use weir_core::{
     CountBy, Identity, IdentityHasher, KeyHash, KeyPart, MissingKeyPolicy, PartOrder, Rule, Selector,
 };
+use weir_proxy::body_field::Folding;
 
 /// The separator between the parts of a combined key in its name.
 pub(super) const KEY_PART_SEPARATOR: &str = " + ";
@@ -40,11 +41,14 @@ pub(crate) fn for_each_identity(
         .unwrap_or(&rule.count_by)
         .split_name(name, order)
         .unwrap_or_default();
+    let folding = config
+        .rule(&rule.name)
+        .map(|it| Folding::of_keys(it, &config.limits.rules));
     let texts: Vec<_> = parts
         .iter()
         .zip(texts)
         .map(|(part, text)| match part {
-            KeyPart::Body(_) => Some(weir_proxy::body_field::normalize(text).into()),
+            KeyPart::Body(_) => folding.unwrap_or_default().fold(text).ok().map(Into::into),
             _ => config.normalize_key_value(part, text),
         })
         .collect();

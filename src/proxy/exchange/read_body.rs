@@ -6,8 +6,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use hyper::body::Body as _;
 
 use super::admission::admit::dispatch_admission;
+use super::admission::before_body;
 use super::admission::target::ForwardTarget;
 use super::auth::consumer::AuthenticatedRequest;
 use super::llm::buffered_body::BufferedBody;
@@ -33,7 +35,7 @@ pub(super) async fn admit<'c>(
     inbound: InboundBody,
     report: &mut RequestReport<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
-    let (buffered, bytes) = buffer(&authed.routed, inbound).await?;
+    let (buffered, bytes) = buffer(&authed, inbound, report).await?;
     let fields = fields(&authed.routed, &bytes);
     let mut authed = authed;
     authed.body_fields = fields.as_ref();
@@ -73,12 +75,21 @@ pub(crate) fn forwarded_body(
     InboundBody::Http1(Http1Body::new(Rc::clone(body) as _))
 }
 
-/// Reads the whole body, within the limits of the route and the node.
-pub(super) async fn buffer(
-    routed: &RoutedRequest<'_, '_>,
+/// Reads the whole body, within the limits of the route and the node, unless the request is denied whatever it holds.
+pub(super) async fn buffer<'c>(
+    authed: &AuthenticatedRequest<'_, 'c>,
     inbound: InboundBody,
+    report: &mut RequestReport<'c>,
 ) -> Result<(BufferedBody, Bytes), Rejection> {
-    let context = routed.context;
+    let (routed, context) = (&authed.routed, authed.routed.context);
+    if !inbound.is_end_stream() {
+        before_body::check(authed, &mut report.limits)?;
+    }
+    let address = context.client_ip(routed.request.headers());
+    let client = context
+        .shared()
+        .hasher()
+        .hash(&context.shared().config().limits.ip_prefixes.identity(address));
     let bytes_max = routed
         .route
         .read_body
@@ -87,7 +98,7 @@ pub(super) async fn buffer(
         .min(routed.route.body_bytes_max().unwrap_or(u64::MAX))
         .min(context.shared().config().proxy.body_bytes_max.unwrap_or(u64::MAX))
         .min(context.connection.worker().memory().waiting_bytes_max());
-    match BufferedBody::read(inbound, context.connection, bytes_max).await {
+    match BufferedBody::read(inbound, context.connection, client, bytes_max).await {
         Ok(read) => read.ok_or_else(|| context.reject_for_memory()),
         Err(BodyError::TooLarge) => Err(Rejection::InvalidBody(
             StatusCode::PAYLOAD_TOO_LARGE,

@@ -106,7 +106,7 @@ fn route_all_readings<'c>(
     lookup: &MatchInput<'_>,
 ) -> Result<Option<(&'c RouteState, MatchedRoute<'c>)>, Rejection> {
     let shared = context.shared();
-    let resolved = shared.route_table().resolve(path, lookup, shared.hasher());
+    let resolved = shared.route_table().resolve(path, lookup);
     let resolved = resolved.map_err(|_| {
         Rejection::BadRequest(if path.has_readings() {
             PathError::AmbiguousSlash.message()

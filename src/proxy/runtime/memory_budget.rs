@@ -2,9 +2,11 @@
 //!
 //! The request path only loads the level. `connection::overload` samples it and closes connections.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64};
 
+use weir_core::KeyHash;
 use weir_node::memory::usage::{MemoryUsageReader, default_budget_bytes};
 
 /// Percentages of the budget at which each level above `Normal` starts.
@@ -15,9 +17,19 @@ const HYSTERESIS_PERCENT: u64 = 3;
 /// The cap on the total bytes of buffered HTTP/2 uploads. Upload windows stop growing when the total reaches this cap or a
 /// quarter of the memory budget. Buffering more would only hide a stalled upstream.
 const BUFFERED_UPLOAD_BYTES_MAX: u64 = 128 << 20;
-/// The cap on the buffered bodies of requests that are not being forwarded yet. They are also limited to an eighth of the
-/// budget.
+/// The cap on one client's buffered bodies that are not being forwarded yet. They are also limited to an eighth of the budget.
 const WAITING_BODY_BYTES_MAX: u64 = 128 << 20;
+/// The size of a small body, such as a login. A streamed body can buffer this much too.
+pub(crate) const SMALL_BODY_BYTES_MAX: usize = 128 << 10;
+/// The memory that a waiting request takes besides its body, mostly for its headers and its read buffer.
+pub(crate) const WAITING_REQUEST_BYTES: usize = 16 << 10;
+/// The number of counters in each of the two rows that count waiting bodies by client. Two clients share both of their counters
+/// with a probability of one in four million.
+const CLIENT_COUNTERS: usize = 2048;
+
+/// The positions of a client's two counters. The lower count is the best estimate, as in a count-min sketch, which needs no lock.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientCounters([usize; 2]);
 
 /// The memory pressure: how close the node is to its memory budget. Each level also applies the countermeasures of the lower
 /// levels.
@@ -41,6 +53,11 @@ pub(crate) struct MemoryBudget {
     pressure: AtomicU8,
     buffered_upload_bytes: AtomicU64,
     waiting_body_bytes: AtomicU64,
+    /// The part of `waiting_body_bytes` that connections have read ahead for queued requests. It counts like one client.
+    queued_body_bytes: AtomicU64,
+    /// The other part, which routes have read, by client.
+    client_body_bytes: Box<[AtomicU64]>,
+    client_hasher: RandomState,
     /// A simulated memory usage for tests, which share one process and so cannot use the real measurement. Zero disables the
     /// simulation.
     #[cfg(test)]
@@ -76,6 +93,9 @@ impl MemoryBudget {
             pressure: AtomicU8::new(Pressure::Normal as u8),
             buffered_upload_bytes: AtomicU64::new(0),
             waiting_body_bytes: AtomicU64::new(0),
+            queued_body_bytes: AtomicU64::new(0),
+            client_body_bytes: (0..2 * CLIENT_COUNTERS).map(|_| AtomicU64::new(0)).collect(),
+            client_hasher: RandomState::new(),
             #[cfg(test)]
             simulated_used_bytes: AtomicU64::new(0),
         }
@@ -143,12 +163,49 @@ impl MemoryBudget {
         adjust_total(&self.buffered_upload_bytes, before, after);
     }
 
-    /// Whether more may be buffered for requests that are not being forwarded yet.
+    /// Whether more may be read ahead for requests that are not being forwarded yet.
     pub(crate) fn may_buffer_waiting_body(&self) -> bool {
-        self.pressure() == Pressure::Normal && self.waiting_body_bytes() <= self.waiting_bytes_max()
+        self.pressure() == Pressure::Normal && self.is_fair_share(self.queued_body_bytes.load(Relaxed), 0)
     }
 
-    /// Returns the limit on the bytes buffered for all requests that are not being forwarded yet.
+    /// Whether `client` may keep the bodies that routes have read for it.
+    pub(crate) fn may_keep_client_bodies(&self, client: ClientCounters) -> bool {
+        let [one, other] = client.0.map(|at| self.client_body_bytes[at].load(Relaxed));
+        // One request is free, so that a body of the maximum size fits.
+        self.is_fair_share(one.min(other), WAITING_REQUEST_BYTES as u64)
+    }
+
+    /// Whether a client may hold `own` of the waiting bytes, if `exempt` of them do not count. It must leave as much as it holds
+    /// (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). The last quarter is
+    /// reserved for clients that hold little, so that a few addresses cannot keep logins out either.
+    fn is_fair_share(&self, own: u64, exempt: u64) -> bool {
+        let [own, total] = [own, self.waiting_body_bytes()].map(|bytes| bytes.saturating_sub(exempt));
+        let total_max = 2 * self.waiting_bytes_max();
+        let reserve = if own > SMALL_BODY_BYTES_MAX as u64 {
+            total_max / 4
+        } else {
+            0
+        };
+        total + own.max(reserve) <= total_max
+    }
+
+    pub(crate) fn client_counters(&self, client: KeyHash) -> ClientCounters {
+        let hash = self.client_hasher.hash_one(client);
+        ClientCounters([
+            hash as usize % CLIENT_COUNTERS,
+            CLIENT_COUNTERS + (hash >> 32) as usize % CLIENT_COUNTERS,
+        ])
+    }
+
+    /// Records that a body of `client` changed from `before` to `after` bytes.
+    pub(crate) fn update_client_body_bytes(&self, client: ClientCounters, before: usize, after: usize) {
+        adjust_total(&self.waiting_body_bytes, before, after);
+        for at in client.0 {
+            adjust_total(&self.client_body_bytes[at], before, after);
+        }
+    }
+
+    /// Returns the limit on one client's bodies that are not being forwarded yet. All clients together get twice as much.
     pub(crate) fn waiting_bytes_max(&self) -> u64 {
         WAITING_BODY_BYTES_MAX.min(self.bytes_max() / 8)
     }
@@ -161,6 +218,7 @@ impl MemoryBudget {
     /// Records that one connection's share of [`Self::waiting_body_bytes`] changed from `before` to `after`.
     pub(crate) fn update_waiting_body_bytes(&self, before: usize, after: usize) {
         adjust_total(&self.waiting_body_bytes, before, after);
+        adjust_total(&self.queued_body_bytes, before, after);
     }
 }
 
@@ -174,6 +232,30 @@ fn adjust_total(total: &AtomicU64, before: usize, after: usize) {
 #[cfg(test)]
 mod tests {
     use super::Pressure::{Critical, Exhausted, High, Normal};
+    use super::*;
+
+    #[test]
+    fn clients_that_take_all_they_can_leave_room_for_small_bodies() {
+        let memory = MemoryBudget::new();
+        memory.configure(Some(512 << 20));
+        let fill = |number| {
+            let (client, mut bytes) = (memory.client_counters(KeyHash(number)), 0);
+            loop {
+                memory.update_client_body_bytes(client, 0, 64 << 10);
+                if !memory.may_keep_client_bodies(client) {
+                    memory.update_client_body_bytes(client, 64 << 10, 0);
+                    return bytes;
+                }
+                bytes += 64 << 10;
+            }
+        };
+        assert_eq!(fill(0), 64 << 20);
+        assert!(memory.may_buffer_waiting_body());
+        assert_eq!(fill(1), 32 << 20);
+        assert!((2..200).map(fill).filter(|bytes| *bytes == 128 << 10).count() > 190);
+        assert_eq!((200..1000).map(fill).min(), Some(0));
+        assert!(memory.waiting_body_bytes() <= 128 << 20);
+    }
 
     #[test]
     fn a_level_starts_at_its_threshold_and_ends_a_little_below() {

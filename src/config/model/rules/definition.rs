@@ -123,6 +123,21 @@ impl RuleDefinition {
                     .all(|tier| tier.overrides.as_deref() != Some(parent_rule_name(self)))
     }
 
+    /// Returns whether the rule limits guesses at passwords, and is no quota or bill. It may count 200, with which some login
+    /// forms answer a failure, but no other successful status.
+    #[must_use]
+    pub fn limits_guesses(&self, all: &[Self]) -> bool {
+        let counts = |status| {
+            self.options
+                .hits
+                .by_response(Hits::ONE, status, &HeaderMap::new())
+                > 0
+        };
+        self.counts_failed_logins(all)
+            && !self.reports_usage
+            && !(201..300).flat_map(StatusCode::from_u16).any(counts)
+    }
+
     /// Returns the lists of conditions that a request must all meet, each with the name of the rule or tier that declares it.
     pub fn match_lists(&self) -> impl Iterator<Item = (&str, &[RouteMatch])> {
         [

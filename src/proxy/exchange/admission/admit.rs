@@ -68,16 +68,7 @@ fn try_admit<'c>(
     let (context, shared) = (routed.context, routed.context.shared());
     let host = RequestHost::new(routed.host);
     let subject = request_attrs(authed, destination, &host);
-    // An unreadable field explains the rejection better than `missing: deny`.
-    let mut charges = limits.build_charges(context, plan, &subject).map_err(|denied| {
-        authed
-            .body_fields
-            .and_then(|fields| fields.check().err())
-            .unwrap_or(denied)
-    })?;
-    if let Some(fields) = authed.body_fields {
-        fields.check()?;
-    }
+    let mut charges = limits.build_charges(context, plan, &subject)?;
     if let Some(endpoint) = authed.llm_endpoint {
         // A deployment can have any name, so a denylist that names its model must still apply.
         let named = RequestAttrs {
@@ -150,7 +141,7 @@ async fn finish_admission<'c>(
 }
 
 /// Returns the request attributes that rules use.
-fn request_attrs<'a>(
+pub(super) fn request_attrs<'a>(
     authed: &'a AuthenticatedRequest<'_, '_>,
     destination: &'a Destination,
     host: &'a RequestHost<'a>,

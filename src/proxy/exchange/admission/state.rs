@@ -25,7 +25,8 @@ use crate::exchange::response::reply::{ClientResponse, ResponseOrigin};
 use crate::local_reply::{LlmError, Rejection};
 use crate::protocol::body::InboundBody;
 use crate::protocol::headers::writer::HeaderWriter;
-use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs};
+use crate::rate_limit::body::BodyFields;
+use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs, RuleDenial};
 use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
 use crate::route::RouteState;
 use crate::state::shared::ProxyShared;
@@ -136,20 +137,7 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
-        let charges = charges.map_err(|(barred, rule)| {
-            let rule = rule.and_then(|index| shared.rules.get(index));
-            let rule = rule.map_or(ALL_RULES_LABEL, |rule| rule.name.as_str());
-            let reason = match barred {
-                DenyReason::Denylist => DenialReason::DenyList,
-                DenyReason::MissingKey => DenialReason::Unidentified,
-            };
-            let details = context.details(subject.caller.as_ref());
-            shared
-                .counters
-                .record_rejected(rule, reason, Some(subject.client_ip), details);
-            self.rejecting_rule_and_reason = Some((rule, reason));
-            Rejection::DeniedByRule(barred)
-        })?;
+        let charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
         for rule in shadowed {
             self.shadow_denying_rules.push(rule);
             let details = context.details(subject.caller.as_ref());
@@ -158,6 +146,32 @@ impl<'c> RateLimitState<'c> {
                 .record_shadow_rejection(rule, Some(subject.client_ip), details);
         }
         Ok(charges)
+    }
+
+    /// Records that a rule rejects the request of `subject` regardless of its counts.
+    #[cold]
+    pub(super) fn reject(
+        &mut self,
+        context: &RequestContext<'c>,
+        subject: &RequestAttrs<'_>,
+        (barred, rule): RuleDenial,
+    ) -> Rejection {
+        let shared = context.shared();
+        let rule = rule.and_then(|index| shared.rules.get(index));
+        let rule = rule.map_or(ALL_RULES_LABEL, |rule| rule.name.as_str());
+        let reason = match barred {
+            DenyReason::Denylist => DenialReason::DenyList,
+            DenyReason::MissingKey => DenialReason::Unidentified,
+        };
+        let details = context.details(subject.caller.as_ref());
+        shared
+            .counters
+            .record_rejected(rule, reason, Some(subject.client_ip), details);
+        self.rejecting_rule_and_reason = Some((rule, reason));
+        subject
+            .body_fields
+            .and_then(BodyFields::rejection)
+            .unwrap_or(Rejection::DeniedByRule(barred))
     }
 
     /// Decides `charges` that include shadow rules or variable costs.
@@ -324,7 +338,7 @@ impl<'c> RateLimitState<'c> {
             tracks_clients: plan.records_client_names(),
         };
         decider.record(&shared.counters, request, |visit| {
-            plan.for_each_identity(charges, subject, |charge, identity| {
+            plan.for_each_identity(charges, subject, shared.hasher(), |charge, identity| {
                 visit(charge.rule, charge.key, identity);
             });
         });
@@ -561,7 +575,7 @@ fn counted_client(
     let (index, shared, peer) = (tightest?.rule, context.shared(), context.connection.peer());
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
-    plan.for_each_identity(charges, subject, |charge, identity| {
+    plan.for_each_identity(charges, subject, shared.hasher(), |charge, identity| {
         if charge.rule == index && bytes_max > 0 {
             let is_peer = matches!(identity, Identity::Ip(address) if *address == peer.address);
             let text = peer.address_text.to_str().ok();

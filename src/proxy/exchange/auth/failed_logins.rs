@@ -155,6 +155,7 @@ impl<'c> LoginAttempt<'c> {
                             self.destination.charge_plan.for_each_identity(
                                 &[charge],
                                 subject,
+                                shared.hasher(),
                                 |_, identity| {
                                     shared.limiter().names().record(charge.key, identity);
                                 },

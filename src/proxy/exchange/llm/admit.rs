@@ -39,7 +39,7 @@ pub(crate) async fn admit<'c>(
             invalid("`Content-Encoding` is not supported: send the request body uncompressed").into(),
         );
     }
-    let (buffered, bytes) = read_body::buffer(routed, inbound).await?;
+    let (buffered, bytes) = read_body::buffer(&authed, inbound, report).await?;
     let fields = read_body::fields(routed, &bytes);
     let path = ApiPath::new(routed.request.method(), routed.request.uri().path());
     let body = (!bytes.is_empty()).then(|| LlmRequest::scan(&bytes));

@@ -9,13 +9,13 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Frame, SizeHint};
+use weir_core::KeyHash;
 
 use crate::connection::Connection;
 use crate::connection::worker::Worker;
 use crate::protocol::body::{BodyError, BodySource, ClientBody, InboundBody};
+use crate::runtime::memory_budget::{ClientCounters, Pressure, SMALL_BODY_BYTES_MAX, WAITING_REQUEST_BYTES};
 
-/// The body size that is buffered without checking the memory budget, because a streamed body can buffer this much too.
-const MEMORY_BUDGET_EXEMPT_BYTES: usize = 128 << 10;
 /// The maximum size of a frame that is passed to the upstream, whose timeouts measure progress in frames.
 const FRAME_BYTES_MAX: usize = 256 << 10;
 
@@ -23,18 +23,20 @@ const FRAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct BufferedBody {
     parts: RefCell<VecDeque<Bytes>>,
     worker: Rc<Worker>,
+    client: ClientCounters,
     memory_budget_bytes_used: Cell<usize>,
 }
 
 impl BufferedBody {
     /// Reads `inbound` into one buffer. Returns a `BufferedBody` that accounts for the memory, together with the bytes. Returns
-    /// `None` if the memory budget is exhausted.
+    /// `None` if `client` has used up its share of the memory budget.
     ///
     /// # Errors
     /// The body is incomplete, too slow, or longer than `bytes_max`.
     pub(crate) async fn read(
         inbound: InboundBody,
         connection: &Connection,
+        client: KeyHash,
         bytes_max: u64,
     ) -> Result<Option<(Self, Bytes)>, BodyError> {
         let (declared, worker) = (inbound.size_hint().lower(), connection.worker());
@@ -44,26 +46,29 @@ impl BufferedBody {
         let buffered = Self {
             parts: RefCell::default(),
             worker: Rc::clone(worker),
+            client: worker.memory().client_counters(client),
             memory_budget_bytes_used: Cell::new(0),
         };
-        let mut body = ClientBody::new(inbound, connection.uploads(), bytes_max);
         let mut bytes = Vec::new();
-        // The pages take memory only when they are written.
-        if bytes.try_reserve_exact(declared as usize).is_err() {
+        if !inbound.is_end_stream() && !buffered.try_charge(&bytes) {
             return Ok(None);
         }
+        let expected = inbound.size_hint().exact().unwrap_or(bytes_max) as usize;
+        let mut body = ClientBody::new(inbound, connection.uploads(), bytes_max);
         while let Some(frame) = body.frame().await {
             let data = frame?.into_data().unwrap_or_default();
-            // If a large body has no declared length, reserve the maximum size once, because each reallocation would copy the
-            // body.
-            let outgrows = bytes.len() + data.len() > bytes.capacity().max(MEMORY_BUDGET_EXEMPT_BYTES);
-            if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
+            // Reserve all of a large body once, because each reallocation would copy it.
+            let is_large = bytes.len() + data.len() > SMALL_BODY_BYTES_MAX;
+            if is_large
+                && bytes
+                    .try_reserve_exact(expected.saturating_sub(bytes.len()))
+                    .is_err()
+            {
                 return Ok(None);
             }
             bytes.extend_from_slice(&data);
-            buffered.charge_memory_budget(bytes.len());
             worker.count_io_step();
-            if bytes.len() > MEMORY_BUDGET_EXEMPT_BYTES && !worker.memory().may_buffer_waiting_body() {
+            if !buffered.try_charge(&bytes) {
                 return Ok(None);
             }
         }
@@ -76,9 +81,21 @@ impl BufferedBody {
         self.parts.replace(parts.collect());
     }
 
+    /// Accounts for the request and its `buffer`, and returns whether the client may keep them.
+    fn try_charge(&self, buffer: &Vec<u8>) -> bool {
+        // The pages of a large buffer take memory only when they are written.
+        let bytes = buffer.capacity().min(SMALL_BODY_BYTES_MAX).max(buffer.len());
+        self.charge_memory_budget(WAITING_REQUEST_BYTES + bytes);
+        let memory = self.worker.memory();
+        memory.may_keep_client_bodies(self.client)
+            && (bytes <= SMALL_BODY_BYTES_MAX || memory.pressure() == Pressure::Normal)
+    }
+
     fn charge_memory_budget(&self, bytes: usize) {
         let before = self.memory_budget_bytes_used.replace(bytes);
-        self.worker.memory().update_waiting_body_bytes(before, bytes);
+        self.worker
+            .memory()
+            .update_client_body_bytes(self.client, before, bytes);
     }
 }
 

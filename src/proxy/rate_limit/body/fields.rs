@@ -7,8 +7,11 @@ use http::{HeaderMap, Request, StatusCode};
 use weir_config::RuleDefinition;
 use weir_core::Rule;
 
-use super::{FieldError, FieldValue};
+use super::{FieldError, FieldValue, Folding, readable_content_type};
 use crate::local_reply::Rejection;
+
+/// The maximum number of combinations of the values of all fields. The rules are evaluated for each.
+const COMBINATIONS_MAX: usize = 16;
 
 /// The `read_body` of a route, and the fields that its rules use.
 #[derive(Clone)]
@@ -35,8 +38,8 @@ impl BodySettings {
 /// The purpose for which a rule reads a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FieldUse {
-    /// To count or deny the request, which is rejected if the field is unreadable.
-    Enforce,
+    /// To count or deny the request, which the rule with this index rejects if the field is unreadable.
+    Enforce(usize),
     /// For a shadow rule, which treats an unreadable field as missing.
     Shadow,
     /// To exempt the request or to replace another limit, which requires a value that every upstream finds.
@@ -44,11 +47,11 @@ pub(crate) enum FieldUse {
 }
 
 impl FieldUse {
-    pub(crate) fn of(rule: &Rule) -> Self {
+    pub(crate) fn of(index: usize, rule: &Rule) -> Self {
         if rule.options.shadow {
             Self::Shadow
         } else {
-            Self::Enforce
+            Self::Enforce(index)
         }
     }
 }
@@ -59,9 +62,33 @@ pub(crate) struct BodyFields<'r> {
     query: &'r str,
     body: &'r [u8],
     names: &'r [String],
-    values: Vec<OnceCell<Result<FieldValue, FieldError>>>,
-    /// The index of a field that an enforced rule could not read.
-    failure: Cell<Option<(usize, FieldError)>>,
+    /// The fields in the order of `names`, each under both foldings.
+    fields: Vec<[Field; 2]>,
+    /// The index of a field that an enforced rule could not read, the index of that rule, and the reason.
+    failure: Cell<Option<(usize, usize, FieldError)>>,
+}
+
+#[derive(Default)]
+struct Field {
+    found: OnceCell<Result<FieldValue, FieldError>>,
+    /// The index of the value that rules see now.
+    current: Cell<usize>,
+}
+
+impl Field {
+    /// Returns the number of ways in which rules can see the field, as far as they have read it.
+    fn variant_count(&self) -> usize {
+        match self.found.get() {
+            Some(Ok(found)) => found.values.len().max(1),
+            _ => 1,
+        }
+    }
+
+    /// Selects the next value. Returns false if that is the first one again.
+    fn advance(&self) -> bool {
+        self.current.update(|at| (at + 1) % self.variant_count());
+        self.current.get() > 0
+    }
 }
 
 impl<'r> BodyFields<'r> {
@@ -71,34 +98,59 @@ impl<'r> BodyFields<'r> {
             query: request.uri().query().unwrap_or_default(),
             body,
             names: &settings.fields,
-            values: settings.fields.iter().map(|_| OnceCell::new()).collect(),
+            fields: settings.fields.iter().map(|_| Default::default()).collect(),
             failure: Cell::new(None),
         }
     }
 
-    /// Returns the value of `field`. Call [`BodyFields::check`] before admitting the request.
+    /// Returns the fields of a request with an unread body that is not empty, if its headers make all of them unreadable.
+    pub(crate) fn if_unreadable<B>(settings: &'r BodySettings, request: &'r Request<B>) -> Option<Self> {
+        readable_content_type(request.headers())
+            .is_err()
+            .then(|| Self::new(settings, request, b"unread"))
+    }
+
+    /// Returns the current value of the field `name`. Check [`BodyFields::failed_rule`] before admitting the request.
     #[inline(never)]
-    pub(crate) fn get(&self, field: &str, purpose: FieldUse) -> Option<&str> {
-        let index = self.names.iter().position(|name| name == field)?;
-        match self.values[index].get_or_init(|| FieldValue::read(field, self.headers, self.query, self.body))
-        {
-            Ok(value) if value.is_uncertain && purpose == FieldUse::Exempt => None,
-            Ok(value) => value.text.as_deref(),
+    pub(crate) fn get(&self, name: &str, folding: Folding, purpose: FieldUse) -> Option<&str> {
+        let index = self.names.iter().position(|known| known == name)?;
+        let field = &self.fields[index][folding as usize];
+        match field.found.get_or_init(|| self.read(name, folding)) {
+            Ok(found) if found.is_uncertain && purpose == FieldUse::Exempt => None,
+            Ok(found) => found.values.get(field.current.get()).map(String::as_str),
             Err(error) => {
-                if purpose == FieldUse::Enforce {
-                    self.failure.set(Some((index, *error)));
+                if let FieldUse::Enforce(rule) = purpose {
+                    self.failure.set(Some((index, rule, *error)));
                 }
                 None
             }
         }
     }
 
-    /// Fails if an enforced rule needed a field that is unreadable.
-    #[inline(never)]
-    pub(crate) fn check(&self) -> Result<(), Rejection> {
-        let Some((index, error)) = self.failure.get() else {
-            return Ok(());
-        };
+    fn read(&self, name: &str, folding: Folding) -> Result<FieldValue, FieldError> {
+        let found = FieldValue::read(name, folding, self.headers, self.query, self.body)?;
+        let others: usize = self.fields.iter().flatten().map(Field::variant_count).product();
+        (others * found.values.len() <= COMBINATIONS_MAX)
+            .then_some(found)
+            .ok_or(FieldError::Conflict)
+    }
+
+    /// Calls `visit` once for each combination of the values of the fields that it reads.
+    pub(crate) fn for_each_combination(&self, mut visit: impl FnMut()) {
+        visit();
+        while self.fields.iter().flatten().any(Field::advance) {
+            visit();
+        }
+    }
+
+    /// Returns the index of an enforced rule that needed a field which is unreadable.
+    pub(crate) fn failed_rule(&self) -> Option<usize> {
+        self.failure.get().map(|(_, rule, _)| rule)
+    }
+
+    /// Explains the failure of [`BodyFields::failed_rule`] to the client.
+    pub(crate) fn rejection(&self) -> Option<Rejection> {
+        let (index, _, error) = self.failure.get()?;
         let status = match error {
             FieldError::Compressed | FieldError::MediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             FieldError::Syntax(_)
@@ -108,6 +160,6 @@ impl<'r> BodyFields<'r> {
             | FieldError::TooLong => StatusCode::BAD_REQUEST,
         };
         let message = format!("cannot read the request field `{}`: {error}", self.names[index]);
-        Err(Rejection::InvalidBody(status, message.into()))
+        Some(Rejection::InvalidBody(status, message.into()))
     }
 }

@@ -1,8 +1,20 @@
 //! Reads a field from `application/x-www-form-urlencoded` text. `user.email` also names `user[email]`.
 
+use std::borrow::Cow;
+
 use weir_core::FormEncoded;
 
-use super::{FieldError, FieldValue, is_similar_name};
+use super::name::{FieldName, is_separator};
+use super::{FieldError, FieldValue};
+
+/// The search for one field.
+struct Search<'s> {
+    field: &'s str,
+    name: FieldName,
+    /// The fields that contain it, the outermost first.
+    parents: Vec<FieldName>,
+    found: &'s mut FieldValue,
+}
 
 /// Adds each occurrence of `field` to `found`.
 pub(super) fn read(
@@ -11,46 +23,93 @@ pub(super) fn read(
     is_certain: bool,
     found: &mut FieldValue,
 ) -> Result<(), FieldError> {
-    for pair in form.split(|byte| *byte == b'&') {
-        read_pair(pair, field, is_certain, found)?;
+    if form.is_empty() {
+        return Ok(());
+    }
+    let parents = field
+        .match_indices('.')
+        .map(|(end, _)| FieldName::new(&field[..end]));
+    let mut search = Search {
+        field,
+        name: FieldName::new(field),
+        parents: parents.collect(),
+        found,
+    };
+    let bytes_min = search.parents.first().unwrap_or(&search.name).bytes_min().max(1);
+    for pair in form
+        .split(|byte| *byte == b'&')
+        .filter(|pair| pair.len() >= bytes_min)
+    {
+        search.read_pair(pair, is_certain)?;
         // Older parsers also split at semicolons.
         if pair.contains(&b';') {
-            for part in pair.split(|byte| *byte == b';') {
-                read_pair(part, field, false, found)?;
+            for part in pair
+                .split(|byte| *byte == b';')
+                .filter(|part| part.len() >= bytes_min)
+            {
+                search.read_pair(part, false)?;
             }
         }
     }
     Ok(())
 }
 
-fn read_pair(pair: &[u8], field: &str, is_certain: bool, found: &mut FieldValue) -> Result<(), FieldError> {
-    let mut halves = pair.splitn(2, |byte| *byte == b'=');
-    let Some(name) = halves.next().filter(|name| !name.is_empty()) else {
-        return Ok(());
-    };
-    let name = decode(name)?;
-    let name = String::from_utf8_lossy(&name);
-    let value = halves.next().unwrap_or_default();
-    if is_similar_name(&name, field) {
-        let value = String::from_utf8(decode(value)?).map_err(|_| FieldError::Type)?;
-        return found.add(&value, is_certain && name == field);
+impl Search<'_> {
+    fn read_pair(&mut self, pair: &[u8], is_certain: bool) -> Result<(), FieldError> {
+        let mut halves = pair.splitn(2, |byte| *byte == b'=');
+        let name = decode(halves.next().unwrap_or_default())?;
+        let name = String::from_utf8_lossy(&name);
+        let value = halves.next().unwrap_or_default();
+        if self.is_field(&name)?
+            || without_text_between_brackets(&name).map_or(Ok(false), |it| self.is_field(&it))?
+        {
+            let value = decode(value)?;
+            let value = str::from_utf8(&value).map_err(|_| FieldError::Type)?;
+            return self.found.add(value, is_certain && name == self.field);
+        }
+        // The `variables` of GraphQL hold JSON.
+        if !value.is_empty() && self.parents.iter().any(|parent| parent.matches(&name)) {
+            return Err(FieldError::Type);
+        }
+        Ok(())
     }
-    // `email[0]` makes `email` a list, and the `variables` of GraphQL hold JSON.
-    let mut containers = name.match_indices('[').take(field.split('.').count() + 1);
-    if containers.any(|(end, _)| is_similar_name(&name[..end], field))
-        || (!value.is_empty()
-            && field
-                .match_indices('.')
-                .any(|(end, _)| is_similar_name(&name, &field[..end])))
-    {
-        return Err(FieldError::Type);
+
+    /// Returns whether some framework stores the value of `name` in the field. PHP and Express ignore the `x` of `user[email]x`.
+    ///
+    /// # Errors
+    /// It makes the field a list or an object, as `email[0]` does.
+    fn is_field(&self, name: &str) -> Result<bool, FieldError> {
+        let Some(rest) = self.name.strip_from(name) else {
+            return Ok(false);
+        };
+        match rest.find(|c| !is_separator(c)) {
+            None => Ok(true),
+            Some(end) if !rest[..end].contains(['[', ']']) => Ok(false),
+            Some(_) if rest.contains('[') => Err(FieldError::Type),
+            Some(_) => Ok(true),
+        }
     }
-    Ok(())
+}
+
+/// Returns `a[b][c]` for `a[b]x[c]`, as Express reads it, or `None` if `name` has no such text.
+fn without_text_between_brackets(name: &str) -> Option<String> {
+    let (first, rest) = name.split_once(']').filter(|(_, rest)| rest.contains(']'))?;
+    let groups = rest
+        .split_inclusive(']')
+        .filter_map(|part| part.get(part.rfind('[')?..));
+    let joined: String = [first, "]"]
+        .into_iter()
+        .chain(groups.filter(|group| group.ends_with(']')))
+        .collect();
+    (joined.len() < name.len()).then_some(joined)
 }
 
 /// Rejects `%u0061`, which only some servers decode.
-fn decode(encoded: &[u8]) -> Result<Vec<u8>, FieldError> {
-    if encoded.windows(2).any(|pair| pair.eq_ignore_ascii_case(b"%u")) {
+fn decode(encoded: &[u8]) -> Result<Cow<'_, [u8]>, FieldError> {
+    if memchr::memchr2(b'%', b'+', encoded).is_none() {
+        return Ok(Cow::Borrowed(encoded));
+    }
+    if encoded.windows(2).any(|pair| matches!(pair, b"%u" | b"%U")) {
         return Err(FieldError::Type);
     }
     Ok(FormEncoded::new(encoded).bytes().collect())

@@ -1,11 +1,10 @@
 //! Reads a dotted path from a JSON object, with the scanner of LLM requests.
 
-use std::borrow::Cow;
-
 use serde_json::Value;
 
-use super::{FieldError, FieldValue, is_similar_name};
-use crate::rate_limit::usage::{SyntaxError, for_each_member};
+use super::name::FieldName;
+use super::{FieldError, FieldValue};
+use crate::rate_limit::usage::{SyntaxError, for_each_member, member_name};
 
 impl From<SyntaxError> for FieldError {
     fn from(SyntaxError(offset): SyntaxError) -> Self {
@@ -32,28 +31,27 @@ pub(super) fn read(
     match json.trim_ascii() {
         [b'[', ..] => Err(FieldError::Batch),
         b"" | b"null" => Ok(()),
-        _ => read_object(json, 0, path, is_certain, found),
+        _ => {
+            let names = Vec::from_iter(path.split('.').map(FieldName::new));
+            read_object(json, 0, (path, &names), is_certain, found)
+        }
     }
 }
 
-/// Reads the object from `start` to the end of `json`. The configured `path` bounds the recursion.
+/// Reads the object from `start` to the end of `json`. `names` are the parts of the configured `path`, which bounds the
+/// recursion.
 fn read_object(
     json: &[u8],
     start: usize,
-    path: &str,
+    (path, names): (&str, &[FieldName]),
     is_certain: bool,
     found: &mut FieldValue,
 ) -> Result<(), FieldError> {
     let (wanted, rest) = path.split_once('.').unwrap_or((path, ""));
     let mut is_repeated = false;
     for_each_member(json, start, |key, value| {
-        let name = match str::from_utf8(&json[key.clone()]) {
-            Ok(name) if !name.contains('\\') => Cow::Borrowed(name),
-            _ => Cow::Owned(
-                serde_json::from_slice(&json[key.start - 1..=key.end]).map_err(|_| SyntaxError(key.start))?,
-            ),
-        };
-        if name != path && !is_similar_name(&name, wanted) {
+        let name = member_name(json, key)?;
+        if name != path && !names[0].matches(&name) {
             return Ok(());
         }
         found.is_uncertain |= std::mem::replace(&mut is_repeated, true);
@@ -63,7 +61,13 @@ fn read_object(
             scalar if rest.is_empty() || name == path => {
                 found.add(&scalar_text(scalar).ok_or(FieldError::Type)?, is_certain)
             }
-            [b'{', ..] => read_object(&json[..value.end], value.start, rest, is_certain, found),
+            [b'{', ..] => read_object(
+                &json[..value.end],
+                value.start,
+                (rest, &names[1..]),
+                is_certain,
+                found,
+            ),
             // PHP encodes an empty object as an array.
             b"[]" => Ok(()),
             _ => Err(FieldError::Type),

@@ -1,15 +1,18 @@
 //! Finds the value of a `body:FIELD` in a request. Does no I/O.
 //!
-//! The upstream's parser is unknown. A field is therefore read wherever a common framework could find it, and all of these
-//! values must be equal (ADR 79).
+//! The upstream's parser is unknown. A field is therefore read wherever a common framework could find it, and each of these
+//! values is counted (ADR 79).
 //!
 //! - `json`, `form`: the two formats.
+//! - `name`, `folding`: the spellings of a name, and of a value.
 //! - `fields`: the fields of one request, as rules see them.
 //! - `reference`: the comparison with other parsers, for tests and fuzzing.
 
 mod fields;
+mod folding;
 mod form;
 mod json;
+mod name;
 #[cfg(test)]
 mod reference;
 #[cfg(test)]
@@ -17,17 +20,20 @@ mod tests;
 
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use icu_normalizer::ComposingNormalizerBorrowed;
 use thiserror::Error;
-use weir_core::KeyPart;
 
 pub(crate) use fields::{BodyFields, BodySettings, FieldUse};
+pub use folding::{Folding, normalize};
 
 /// The charsets in which ASCII has its usual meaning. Some Java clients declare ISO-8859-1 by default.
 const CHARSETS: [&str; 4] = ["utf-8", "utf8", "us-ascii", "iso-8859-1"];
 
-/// The maximum length of a value. Normalization can make it eleven times as long.
+/// The maximum length of a value.
 const VALUE_BYTES_MAX: usize = 64 << 10;
+/// The maximum number of different values of a field, each of which can create a counter.
+const VALUES_MAX: usize = 4;
+/// The maximum number of occurrences of a field, each of which is normalized.
+const OCCURRENCES_MAX: usize = 8;
 
 /// The reason why the upstream could find another value than Weir. The messages are for the client.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
@@ -44,24 +50,26 @@ pub enum FieldError {
     /// The body is a JSON array.
     #[error("send one JSON object, not an array")]
     Batch,
-    /// The field has several values.
-    #[error("it has different values in the body or the query, or an unencoded `;`")]
+    /// The field has too many values.
+    #[error("it is repeated too often in the body or the query")]
     Conflict,
     /// The field, or one that contains it, has another type.
     #[error("it must be one UTF-8 string, number or boolean, nested only in objects")]
     Type,
     /// The value is too long.
-    #[error("it exceeds {VALUE_BYTES_MAX} bytes")]
+    #[error("it is too long")]
     TooLong,
 }
 
-/// The value of a field.
+/// The values that upstreams could find for a field.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct FieldValue {
-    /// The value without case and surrounding spaces. `None` if it is absent, `null` or empty.
-    pub text: Option<String>,
-    /// Whether some upstreams may not find it: it is repeated, spelled differently, or not in the declared format.
+    /// The different folded values. There are none if the field is absent, `null` or empty.
+    pub values: Vec<String>,
+    /// Whether some upstreams may not find a value: it is repeated, spelled differently, or not in the declared format.
     pub is_uncertain: bool,
+    folding: Folding,
+    occurrences: usize,
 }
 
 impl FieldValue {
@@ -69,22 +77,27 @@ impl FieldValue {
     ///
     /// # Errors
     /// The upstream could find another value.
-    pub fn read(field: &str, headers: &HeaderMap, query: &str, body: &[u8]) -> Result<Self, FieldError> {
-        let mut value = Self::default();
+    pub fn read(
+        field: &str,
+        folding: Folding,
+        headers: &HeaderMap,
+        query: &str,
+        body: &[u8],
+    ) -> Result<Self, FieldError> {
+        let mut value = Self {
+            folding,
+            ..Self::default()
+        };
         if !body.is_empty() {
             value.read_body(field, headers, body)?;
         }
         // Rails, Laravel and servlets merge the query into the fields of the body.
         form::read(query.as_bytes(), field, false, &mut value)?;
-        value.text.take_if(|text| text.is_empty());
         Ok(value)
     }
 
     fn read_body(&mut self, field: &str, headers: &HeaderMap, body: &[u8]) -> Result<(), FieldError> {
-        if is_compressed(headers) {
-            return Err(FieldError::Compressed);
-        }
-        let content_type = content_type(headers).ok_or(FieldError::MediaType)?;
+        let content_type = readable_content_type(headers)?;
         let media_type = content_type.split(';').next().unwrap_or_default().trim();
         let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         // Many handlers parse JSON whatever its declared type, and Rack parses a body without a type as a form.
@@ -109,25 +122,21 @@ impl FieldValue {
         if text.len() > VALUE_BYTES_MAX {
             return Err(FieldError::TooLong);
         }
-        let text = normalize(text);
+        let text = self.folding.fold(text)?;
         // C libraries end a value at NUL.
         if text.contains('\0') {
             return Err(FieldError::Type);
         }
-        if self.text.as_ref().is_some_and(|known| *known != text) {
+        self.occurrences += 1;
+        self.is_uncertain |= !is_certain || self.occurrences > 1;
+        if !text.is_empty() && !self.values.contains(&text) {
+            self.values.push(text);
+        }
+        if self.occurrences > OCCURRENCES_MAX || self.values.len() > VALUES_MAX {
             return Err(FieldError::Conflict);
         }
-        self.is_uncertain |= !is_certain || self.text.is_some();
-        self.text = Some(text);
         Ok(())
     }
-}
-
-/// Returns the form in which values are compared. Login forms apply NFKC (Unicode Standard Annex 15), under which `ａ` is `a`. That
-/// step is here to keep its tables out of embedded nodes.
-#[must_use]
-pub fn normalize(value: &str) -> String {
-    KeyPart::fold_body_value(&ComposingNormalizerBorrowed::new_nfkc().normalize(value))
 }
 
 /// Returns whether a message has a content coding.
@@ -156,18 +165,10 @@ fn content_type(headers: &HeaderMap) -> Option<String> {
     (has_known_charset && lines.next().is_none() && !text.contains("multipart")).then_some(text)
 }
 
-/// Returns whether some framework takes the field `name` for `wanted`. Go and ASP.NET ignore case, Protocol Buffers accept
-/// `userId` for `user_id`, and PHP replaces punctuation with `_`. A leading `_` is significant, as in `_id` and `_token`.
-fn is_similar_name(name: &str, wanted: &str) -> bool {
-    fn significant(name: &str) -> impl Iterator<Item = char> {
-        let prefix = name.trim_start().starts_with(['_', '.']).then_some('_');
-        let letters = name
-            .chars()
-            .take_while(|c| *c != '\0')
-            .filter(|c| !matches!(c, '_' | '-' | '.' | ' ' | '[' | ']'));
-        prefix
-            .into_iter()
-            .chain(letters.flat_map(char::to_lowercase).flat_map(char::to_uppercase))
+/// Returns the content type in lowercase, unless the headers show that no body can be read.
+fn readable_content_type(headers: &HeaderMap) -> Result<String, FieldError> {
+    if is_compressed(headers) {
+        return Err(FieldError::Compressed);
     }
-    significant(name).eq(significant(wanted))
+    content_type(headers).ok_or(FieldError::MediaType)
 }

@@ -55,7 +55,7 @@ proptest! {
 
     #[test]
     fn the_output_of_other_encoders_is_accepted(value in "[!-~][ -~é日😀]{0,8}[!-~]", other in any::<String>(), nested in documents()) {
-        let expected = Ok(FieldValue { text: Some(value.to_ascii_lowercase()), is_uncertain: false });
+        let expected = Ok(FieldValue { values: vec![value.to_ascii_lowercase()], occurrences: 1, ..FieldValue::default() });
         let user = json!({"b": other, "email": value, "friends": [{"email": other}]});
         let json = format!(r#"{{"data": {nested}, "email": "&user.email=x", "user": {user:#}}}"#);
         prop_assert_eq!(&read("user.email", JSON, json.as_bytes()), &expected);
@@ -75,7 +75,27 @@ fn the_spellings_of_other_frameworks_are_counted_or_rejected() {
             Ok(Some("18446744073709551615")),
         ),
         (JSON, r#"{"u":{"user_id":" "}}"#, Ok(None)),
-        (JSON, r#"{"u":{"user_id":1},"u":{"user_id":2}}"#, Err(Conflict)),
+        (JSON, r#"{"u":{"user_id":1},"u":{"user_id":2}}"#, Ok(Some("1 2"))),
+        (
+            FORM,
+            "u.user_id=&u.user_id=1&u.user_id=2&u.user_id=3&u.user_id=4",
+            Ok(Some("1 2 3 4")),
+        ),
+        (
+            FORM,
+            "u.user_id=0&u.user_id=1&u.user_id=2&u.user_id=3&u.user_id=4",
+            Err(Conflict),
+        ),
+        (FORM, &"u.user_id=1&".repeat(OCCURRENCES_MAX), Ok(Some("1"))),
+        (FORM, &"u.user_id=1&".repeat(OCCURRENCES_MAX + 1), Err(Conflict)),
+        (
+            FORM,
+            "u[user_id]x=1&[u]x[user_id]=2&[u][x[user_id]y=3",
+            Ok(Some("1 2 3")),
+        ),
+        (FORM, "u[user_id_2]=1&u[x][user_id]=2&u.user_idx=3", Ok(None)),
+        (FORM, "u[user_id]x[0]=7", Err(Type)),
+        (FORM, "a&[[[[u][user_id][0]=7", Err(Type)),
         (JSON, r#"{"u":{"user_id":[1]}}"#, Err(Type)),
         (JSON, r#"{"u":{"user_id":0x1}}"#, Err(Type)),
         (JSON, r#"{"u":{"user_id":"1\u00002"}}"#, Err(Type)),
@@ -110,7 +130,55 @@ fn the_spellings_of_other_frameworks_are_counted_or_rejected() {
         ("multipart/form-data; boundary=x", "{}", Err(MediaType)),
         ("application/xml", "<u/>", Err(MediaType)),
     ] {
-        let found = read("u.user_id", content_type, body.as_bytes()).map(|it| it.text);
+        let found = read("u.user_id", content_type, body.as_bytes())
+            .map(|it| (!it.values.is_empty()).then(|| it.values.join(" ")));
         assert_eq!(found, expected.map(|it| it.map(String::from)), "{body}");
     }
+}
+
+#[test]
+fn an_account_has_one_key_under_the_spellings_that_databases_equate() {
+    let account = |name: &str| Folding::Account.fold(name).unwrap();
+    for name in [
+        "ánñ",
+        "A\u{301}NN",
+        "a\u{200b}\u{ad}n\u{fe0f}n",
+        "a\u{1}nn",
+        "a\u{345}nn",
+        "a\u{903}n\u{640}n",
+        "a\u{fe70}nn",
+        "\u{363}nn",
+        "ａnn\u{3099}",
+    ] {
+        assert_eq!(account(name), "ann", "{name:?}");
+        assert_ne!(normalize(name), "ann", "{name:?}");
+    }
+    assert_eq!(account("Łøß"), "loss");
+    for [one, other] in [
+        ["कमल", "कमाल"],
+        ["हस", "हंस"],
+        ["ปา", "ป่า"],
+        ["かき", "かぎ"],
+        ["мои", "мой"],
+        ["김", "기"],
+        ["😀", "😁"],
+        ["a.b", "ab"],
+    ] {
+        assert_ne!(account(one), account(other));
+    }
+}
+
+#[test]
+fn only_values_of_the_length_of_a_name_are_normalized() {
+    assert_eq!(normalize(&"É".repeat(256)), "é".repeat(256));
+    for long in ["É".repeat(257), "\u{fdfa}".repeat(29)] {
+        assert_eq!(normalize(&format!("A{long}")), format!("a{long}"));
+        assert_eq!(Folding::Account.fold(&long), Err(FieldError::TooLong));
+    }
+    assert_eq!(
+        Folding::Account
+            .fold(&format!("{}ánn", "\u{3000}".repeat(999)))
+            .unwrap(),
+        "ann"
+    );
 }

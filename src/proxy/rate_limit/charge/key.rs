@@ -10,13 +10,14 @@ use weir_core::{
 };
 
 use super::RequestAttrs;
-use crate::rate_limit::body::FieldUse;
+use crate::rate_limit::body::{FieldUse, Folding};
 
 /// Computes the key of one rule for the requests of one route.
 pub(super) struct KeyExtractor {
     count_by: CountBy,
     on_missing: MissingKeyPolicy,
     field_use: FieldUse,
+    folding: Folding,
     /// Whether the key contains the path or a capture.
     counts_by_path: bool,
     ip_prefixes: IpPrefixes,
@@ -65,6 +66,7 @@ impl ConsumerGroupChooser {
 impl KeyExtractor {
     pub(super) fn new(
         rule: &Rule,
+        (field_use, folding): (FieldUse, Folding),
         defaults: IpPrefixes,
         group_names: &Arc<[String]>,
         (route, upstream): (&str, Option<&str>),
@@ -84,7 +86,8 @@ impl KeyExtractor {
             ip_prefixes: rule.prefixes(defaults),
             count_by: rule.count_by.clone(),
             on_missing: rule.missing,
-            field_use: FieldUse::of(rule),
+            field_use,
+            folding,
             counts_by_path: rule
                 .count_by
                 .key_parts()
@@ -155,7 +158,7 @@ impl KeyExtractor {
             KeyPart::Capture(name) => subject.captures.get(name, subject.rate_limit_path),
             KeyPart::Body(field) => subject
                 .body_fields
-                .and_then(|body| body.get(field, self.field_use)),
+                .and_then(|body| body.get(field, self.folding, self.field_use)),
         };
         name.and_then(|name| part.identity(name.as_bytes(), self.ip_prefixes))
             .ok_or(KeyError::Missing)

@@ -6,11 +6,13 @@
 //! - `subject`: the request attributes that rules read.
 //! - `plan`: the rules of one destination.
 //! - `readings`: the rules of several readings of a path.
+//! - `body`: the rules before the body is read, and for each value of its fields.
 //! - `selector`: the clients that a rule includes, exempts or denies.
 //! - `conditions`: the `matches` of a rule.
 //! - `key`, `captures`: extract the key.
 //! - `login`, `quota`: the variants for failed logins and the quota route.
 
+mod body;
 mod captures;
 mod conditions;
 mod key;
@@ -22,6 +24,6 @@ mod selector;
 mod subject;
 
 pub(crate) use captures::{CapturedValues, Captures, RouteCaptures};
-pub(crate) use plan::{ChargePlan, Charges, RuleIndex};
+pub(crate) use plan::{ChargePlan, Charges, RuleDenial, RuleIndex};
 pub(crate) use readings::ReadingPlan;
 pub(crate) use subject::{MatchTarget, RequestAttrs, TargetReading};

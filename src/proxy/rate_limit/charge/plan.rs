@@ -15,6 +15,8 @@ use weir_core::clients::PropertiesByRule;
 use weir_core::decide::{Charge, Rules};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope};
 
+use crate::rate_limit::body::{FieldUse, Folding};
+use crate::rate_limit::charge::body::charges_for_all_values;
 use crate::rate_limit::charge::key::KeyExtractor;
 use crate::rate_limit::charge::readings::{ReadingPlan, ReadingPlans};
 use crate::rate_limit::charge::selector::RuleSelectors;
@@ -22,6 +24,9 @@ use crate::rate_limit::charge::subject::{RequestAttrs, TargetReading};
 
 /// The charges of one request. Up to four need no allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;
+
+/// The reason why a request is rejected, with the index of the rule, or `None` for the global denylist.
+pub(crate) type RuleDenial = (DenyReason, Option<usize>);
 
 /// A rule with its index and its selectors.
 type IndexedRule = (usize, RuleDefinition, Option<Arc<RuleSelectors>>);
@@ -58,7 +63,12 @@ impl<'c> RuleIndex<'c> {
             // An embedding application can give the limiter rules that are not in the configuration.
             let configured = order.get(rule.name.as_str()).map(|at| config.rules[*at].clone());
             let rule = configured.unwrap_or_else(|| rule.clone().into());
-            let selectors = RuleSelectors::new(&rule, directory, root.extensions.has_tolerant_upstreams);
+            let selectors = RuleSelectors::new(
+                &rule,
+                FieldUse::of(rule_index, &rule),
+                directory,
+                root.extensions.has_tolerant_upstreams,
+            );
             (rule_index, rule, selectors)
         };
         let mut rules: Vec<_> = active.iter().map(with_selectors).collect();
@@ -74,7 +84,7 @@ impl<'c> RuleIndex<'c> {
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
             unscoped_rules: Vec::new(),
-            global_selectors: RuleSelectors::new(&config.global_lists(), directory, false),
+            global_selectors: RuleSelectors::new(&config.global_lists(), FieldUse::Exempt, directory, false),
             global_headers: global_headers.cloned().collect(),
             sets_consumer_headers,
             ip_prefixes: config.ip_prefixes,
@@ -161,11 +171,27 @@ impl<'c> RuleIndex<'c> {
                 exclusion_sets.push(Vec::new());
             }
             let route_cost = rule.cost_by_route.get(route).copied();
+            let reads_body = rule.body_fields().next().is_some();
+            let folding = if reads_body {
+                Folding::of_keys(rule, &self.config.limits.rules)
+            } else {
+                Folding::Text
+            };
+            let field_access = (FieldUse::of(*rule_index, rule), folding);
             exclusion_sets[set].push(PlannedRule {
+                reads_body,
+                reads_model: rule.reads_model(),
                 rule_index: *rule_index,
                 hits: route_cost.unwrap_or(rule.hits),
                 has_route_cost: route_cost.is_some(),
-                key: KeyExtractor::new(rule, self.ip_prefixes, &self.consumer_group_names, keys, hasher),
+                key: KeyExtractor::new(
+                    rule,
+                    field_access,
+                    self.ip_prefixes,
+                    &self.consumer_group_names,
+                    keys,
+                    hasher,
+                ),
                 selectors: selectors.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: rule.counts_failed_logins(&self.config.limits.rules),
@@ -209,8 +235,10 @@ pub(super) struct PlannedRule {
     is_shadow: bool,
     /// Whether the rule counts requests that fail authentication.
     pub(super) counts_failed_logins: bool,
+    pub(super) reads_body: bool,
+    pub(super) reads_model: bool,
     /// An ID shared by rules that exclude one another.
-    mutual_exclusion_id: usize,
+    pub(super) mutual_exclusion_id: usize,
 }
 
 impl SelectableRule for PlannedRule {
@@ -275,7 +303,7 @@ impl ChargePlan {
     }
 
     /// Makes this the plan of a request with several readings, of which its own must be one.
-    pub(crate) fn combine(&mut self, all: Vec<ReadingPlan>, hasher: &IdentityHasher) {
+    pub(crate) fn combine(&mut self, all: Vec<ReadingPlan>) {
         for ReadingPlan { plan, .. } in &all {
             self.is_enforced_at_fixed_cost &= plan.is_enforced_at_fixed_cost;
             self.records_client_names |= plan.records_client_names;
@@ -287,8 +315,7 @@ impl ChargePlan {
             .flat_map(|it| &it.plan.identity_headers)
             .cloned()
             .collect();
-        let hasher = hasher.clone();
-        self.readings = Some(Box::new(ReadingPlans { all, hasher }));
+        self.readings = Some(Box::new(ReadingPlans { all }));
     }
 
     /// Returns the headers whose values the rules must take from authentication, not from the client.
@@ -380,15 +407,30 @@ impl ChargePlan {
     /// request, the rule is added to `shadowed`.
     ///
     /// # Errors
-    /// The request is rejected. The error holds the reason and the index of the rule, or `None` for the global denylist.
+    /// The request is rejected.
+    #[inline]
     pub(crate) fn charges(
         &self,
         subject: &RequestAttrs<'_>,
         hasher: &IdentityHasher,
         shadowed: &mut SmallVec<[usize; 2]>,
-    ) -> Result<Charges, (DenyReason, Option<usize>)> {
+    ) -> Result<Charges, RuleDenial> {
+        match subject.body_fields {
+            None => self.select_charges(subject, hasher, shadowed),
+            Some(fields) => charges_for_all_values(fields, || self.select_charges(subject, hasher, shadowed)),
+        }
+    }
+
+    fn select_charges(
+        &self,
+        subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
+        shadowed: &mut SmallVec<[usize; 2]>,
+    ) -> Result<Charges, RuleDenial> {
         if let Some(readings) = &self.readings {
-            return readings.charges(subject, |plan, subject| plan.charges(subject, hasher, shadowed));
+            return readings.charges(subject, |plan, subject| {
+                plan.select_charges(subject, hasher, shadowed)
+            });
         }
         let mut charges = Charges::new();
         let selected = for_each_applicable_rule(
@@ -421,15 +463,62 @@ impl ChargePlan {
         &self,
         charges: &[Charge],
         subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
         mut visit: impl FnMut(&Charge, &Identity<'_>),
     ) {
         for charge in charges {
-            if let Some(readings) = &self.readings {
-                readings.with_identity(charge, subject, |identity| visit(charge, identity));
-            } else if let Some(PlannedRule { key, .. }) = self.rule(charge.rule) {
+            if self.readings.is_none() && subject.body_fields.is_none() {
                 // A missing key was already handled when the charges were computed.
-                let _ = key.with_identity(subject, |identity| visit(charge, identity));
+                let _ = self
+                    .rule(charge.rule)
+                    .map(|it| it.key.with_identity(subject, |identity| visit(charge, identity)));
+                continue;
             }
+            let mut is_found = false;
+            let mut search = || {
+                let mut visit = |identity: &Identity<'_>| visit(charge, identity);
+                is_found = is_found
+                    || match &self.readings {
+                        Some(readings) => readings.all.iter().any(|it| {
+                            it.plan
+                                .visit_identity(charge, &it.subject(subject), hasher, &mut visit)
+                        }),
+                        None => self.visit_identity(charge, subject, hasher, &mut visit),
+                    };
+            };
+            match subject.body_fields {
+                Some(fields) => fields.for_each_combination(search),
+                None => search(),
+            }
+        }
+    }
+
+    /// Calls `visit` with the identity of `charge`, if `subject` has it. Returns whether it does.
+    fn visit_identity(
+        &self,
+        charge: &Charge,
+        subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
+        visit: &mut impl FnMut(&Identity<'_>),
+    ) -> bool {
+        let found = self.rule(charge.rule).map(|planned| {
+            planned.key.with_identity(subject, |identity| {
+                (hasher.hash(identity) == charge.key).then(|| visit(identity))
+            })
+        });
+        found == Some(Ok(Some(())))
+    }
+}
+
+/// Adds `more` to `all`, with the highest cost for each counter.
+pub(super) fn merge_charges(all: &mut Charges, more: Charges) {
+    for charge in more {
+        match all
+            .iter_mut()
+            .find(|it| (it.rule, it.key) == (charge.rule, charge.key))
+        {
+            Some(known) => known.hits = known.hits.max(charge.hits),
+            None => all.push(charge),
         }
     }
 }

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use http::Method;
-use weir_core::decide::Charge;
-use weir_core::{Identity, IdentityHasher};
 
 use super::captures::{CapturedValues, Captures};
-use super::plan::{ChargePlan, Charges};
+use super::plan::{ChargePlan, Charges, merge_charges};
 use super::subject::{MatchTarget, RequestAttrs, TargetReading};
 
 /// The rules of one reading, and the request as they see it.
@@ -28,11 +26,10 @@ pub(crate) struct ReadingPlan {
 #[derive(Clone)]
 pub(super) struct ReadingPlans {
     pub(super) all: Vec<ReadingPlan>,
-    pub(super) hasher: IdentityHasher,
 }
 
 impl ReadingPlan {
-    fn subject<'r>(&'r self, request: &RequestAttrs<'r>) -> RequestAttrs<'r> {
+    pub(super) fn subject<'r>(&'r self, request: &RequestAttrs<'r>) -> RequestAttrs<'r> {
         RequestAttrs {
             caller: request.caller.clone(),
             path: self.selector_path.as_deref().unwrap_or_default(),
@@ -58,34 +55,8 @@ impl ReadingPlans {
     ) -> Result<Charges, E> {
         let mut all = Charges::new();
         for reading in &self.all {
-            for charge in select(&reading.plan, &reading.subject(request))? {
-                match all
-                    .iter_mut()
-                    .find(|it| (it.rule, it.key) == (charge.rule, charge.key))
-                {
-                    Some(known) => known.hits = known.hits.max(charge.hits),
-                    None => all.push(charge),
-                }
-            }
+            merge_charges(&mut all, select(&reading.plan, &reading.subject(request))?);
         }
         Ok(all)
-    }
-
-    /// Calls `visit` with the identity of `charge` in the reading that produced it.
-    pub(super) fn with_identity(
-        &self,
-        charge: &Charge,
-        request: &RequestAttrs<'_>,
-        visit: impl FnOnce(&Identity<'_>),
-    ) {
-        for reading in &self.all {
-            let subject = reading.subject(request);
-            if let Some(planned) = reading.plan.rule(charge.rule)
-                && planned.key.hash(&subject, &self.hasher) == Ok(charge.key)
-            {
-                let _ = planned.key.with_identity(&subject, visit);
-                return;
-            }
-        }
     }
 }

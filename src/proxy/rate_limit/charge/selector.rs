@@ -12,7 +12,7 @@ use weir_core::{Selector, is_model_match};
 
 use super::RequestAttrs;
 use super::conditions::{MatchEntry, MatchList};
-use crate::rate_limit::body::{self, FieldUse};
+use crate::rate_limit::body::{self, FieldUse, Folding};
 
 /// The selectors that determine which requests a rule includes, exempts or denies.
 pub(super) struct RuleSelectors {
@@ -30,6 +30,7 @@ impl RuleSelectors {
     /// Compiles the selectors of `rule`. Returns `None` if the rule has none, so that requests skip selector matching.
     pub(super) fn new(
         rule: &RuleDefinition,
+        field_use: FieldUse,
         directory: &ConsumerIndex,
         is_tolerant: bool,
     ) -> Option<Arc<Self>> {
@@ -48,10 +49,10 @@ impl RuleSelectors {
                 certain: replaces_by_body
                     .then(|| Box::new(SelectorSet::new(&rule.only, directory, FieldUse::Exempt))),
                 include: only
-                    .map(|list| SelectorSet::new(list, directory, FieldUse::of(rule)))
+                    .map(|list| SelectorSet::new(list, directory, field_use))
                     .collect(),
                 exempt: SelectorSet::new(&rule.exempt_selectors, directory, FieldUse::Exempt),
-                deny: SelectorSet::new(&rule.deny_selectors, directory, FieldUse::of(rule)),
+                deny: SelectorSet::new(&rule.deny_selectors, directory, field_use),
             })
         })
     }
@@ -160,7 +161,7 @@ impl SelectorSet {
                 RuleSelector::Body { field, value } => {
                     let found = subject
                         .body_fields
-                        .and_then(|body| body.get(field, self.field_use));
+                        .and_then(|body| body.get(field, Folding::Text, self.field_use));
                     found.is_some_and(|found| found.as_bytes().ct_eq(value.as_bytes()).into())
                 }
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),

@@ -1,5 +1,6 @@
 //! Lists the members of a JSON object in a request. Within their values it follows only strings and nesting. Does no I/O.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use super::string;
@@ -30,6 +31,14 @@ pub(crate) fn for_each_member<E: From<SyntaxError>>(
     cursor
         .peek()
         .map_or(Ok(()), |_| Err(cursor.syntax_error().into()))
+}
+
+/// Decodes the name of a member, whose range `key` comes from [`for_each_member`].
+pub(crate) fn member_name(json: &[u8], key: Range<usize>) -> Result<Cow<'_, str>, SyntaxError> {
+    match str::from_utf8(&json[key.clone()]) {
+        Ok(name) if !name.contains('\\') => Ok(Cow::Borrowed(name)),
+        _ => serde_json::from_slice(&json[key.start - 1..=key.end]).map_err(|_| SyntaxError(key.start)),
+    }
 }
 
 /// Whether each byte value can be skipped: true for the bytes of numbers, literals, separators and whitespace. Comments and

@@ -29,7 +29,7 @@ pub(crate) use endpoint::ApiPath;
 pub use endpoint::Endpoint;
 pub use filter::UsageEventFilter;
 use json::{DocumentSummary, JsonScanner};
-pub(crate) use members::{SyntaxError, for_each_member};
+pub(crate) use members::{SyntaxError, for_each_member, member_name};
 pub use observed::{BodyPosition, ModelRun, ObservedUsage, ShortText, UsageField};
 pub use prompt::PromptEstimator;
 pub(crate) use request::MODEL_NAME_BYTES_MAX;

@@ -3,13 +3,13 @@
 //! Unlike a response, a request is untrusted, and the provider's parser is unknown. The scanner therefore rejects the syntax on which
 //! parsers disagree. Below the top level it follows only strings and nesting, and leaves validation to the provider.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
+use smallvec::SmallVec;
 use thiserror::Error;
 
 use super::endpoint::Endpoint;
-use super::members::{SyntaxError, for_each_member};
+use super::members::{SyntaxError, for_each_member, member_name};
 
 /// The longest model name. The ARNs of Bedrock have up to about 150 bytes.
 pub(crate) const MODEL_NAME_BYTES_MAX: usize = 256;
@@ -184,15 +184,18 @@ impl<'j> ScannedObject<'j> {
     fn insert(&mut self, key: Range<usize>, value: Range<usize>) -> Result<(), LlmRequestError> {
         self.is_empty = false;
         let written = &self.json[key.clone()];
-        let mut name = Cow::Borrowed(written);
-        if !written.is_ascii() || written.contains(&b'\\') {
-            let decoded = serde_json::from_slice::<String>(&self.json[key.start - 1..=key.end]);
-            // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
-            let decoded = decoded.map_err(|_| LlmRequestError::Syntax(key.start))?;
-            name = decoded.to_uppercase().to_lowercase().into_bytes().into();
-        }
+        let Some(name) = normalized_key(&member_name(self.json, key)?) else {
+            return Ok(());
+        };
         let mut known = INSPECTED_KEYS.iter().zip(&mut self.inspected_value_ranges);
-        match known.find(|(known, _)| normalized_key(known.as_bytes()).eq(normalized_key(&name))) {
+        let is_same = |known: &str| {
+            known.len() >= name.len()
+                && known
+                    .bytes()
+                    .filter(|byte| *byte != b'_')
+                    .eq(name.iter().copied())
+        };
+        match known.find(|(known, _)| known.as_bytes()[0] == name[0] && is_same(known)) {
             Some((known, slot)) if known.as_bytes() != written || slot.is_some() => {
                 return Err(LlmRequestError::AmbiguousField(known));
             }
@@ -224,9 +227,26 @@ impl<'j> ScannedObject<'j> {
     }
 }
 
-/// Returns the bytes of `key` with case differences and separators removed. Lenient parsers compare keys in this form.
-fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
-    let bytes = key.iter().take_while(|byte| **byte != 0);
-    let significant = bytes.filter(|byte| !matches!(byte, b'_' | b'-'));
-    significant.map(u8::to_ascii_lowercase)
+/// Returns `key` without case and separators, the form in which lenient parsers compare keys. Returns `None` as soon as it cannot
+/// be one of [`INSPECTED_KEYS`], so that a long key costs no more than a value.
+fn normalized_key(key: &str) -> Option<SmallVec<[u8; 16]>> {
+    let mut letters = SmallVec::new();
+    for c in key
+        .chars()
+        .take_while(|c| *c != '\0')
+        .filter(|c| !matches!(c, '_' | '-'))
+    {
+        if c.is_ascii() {
+            letters.push(c.to_ascii_lowercase() as u8);
+        } else {
+            // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
+            for folded in c.to_uppercase().flat_map(char::to_lowercase) {
+                letters.push(u8::try_from(folded).ok().filter(u8::is_ascii)?);
+            }
+        }
+        if letters.len() >= letters.inline_size() {
+            return None;
+        }
+    }
+    (!letters.is_empty()).then_some(letters)
 }

@@ -10,7 +10,6 @@ use weir_auth::{AuthConfig, TokenPolicy};
 use weir_config::request::path::{PathComparison, PathSyntax, RawPath, RequestPath, with_leading_slash};
 use weir_config::request::routing::{MatchInput, MatchedRoute};
 use weir_config::{Changes, PathChange, PathMatch, RouteAction, RouteConfig};
-use weir_core::IdentityHasher;
 
 use super::readings::{AmbiguousPath, Reading, Readings, RouteTable, Spelling, last_parameter};
 use crate::rate_limit::charge::{CapturedValues, ChargePlan, ReadingPlan, TargetReading};
@@ -43,7 +42,6 @@ impl<'c> RouteTable<'c> {
         self,
         path: &RequestPath<'_>,
         request: &MatchInput<'_>,
-        hasher: &IdentityHasher,
     ) -> Result<Option<ResolvedRoute<'c>>, AmbiguousPath> {
         let readings = self.readings(path, request)?;
         if readings.is_empty() {
@@ -69,7 +67,7 @@ impl<'c> RouteTable<'c> {
         }
         let combined = resolver
             .adds_restrictions(&serving)
-            .then(|| resolver.combine(&serving, hasher));
+            .then(|| resolver.combine(&serving));
         Ok(Some(ResolvedRoute {
             matched: serving.matched,
             combined: combined.transpose()?,
@@ -245,11 +243,7 @@ impl<'c> Resolver<'_, 'c> {
     }
 
     /// Returns the route of `serving` with the access rules and limits of all readings.
-    fn combine(
-        &self,
-        serving: &Reading<'_>,
-        hasher: &IdentityHasher,
-    ) -> Result<Box<RouteState>, AmbiguousPath> {
+    fn combine(&self, serving: &Reading<'_>) -> Result<Box<RouteState>, AmbiguousPath> {
         let mut route = Box::new(self.state(serving).clone());
         if let Some(strictest) = self.strictest(|it| it.auth.as_ref(), is_as_strict_as)? {
             route.authentication.clone_from(&strictest.authentication);
@@ -294,7 +288,7 @@ impl<'c> Resolver<'_, 'c> {
                     method: self.counted_method().clone(),
                 });
             let plans = plans.collect();
-            destination.charge_plan.combine(plans, hasher);
+            destination.charge_plan.combine(plans);
         }
         Ok(route)
     }

@@ -67,8 +67,9 @@ async fn all_spellings_of_a_value_share_a_counter_and_unreadable_bodies_are_reje
             ("/a;x", FORM, "id=ann", 429, Some("0")),
             ("/a", FORM, "id=bob", 200, Some("4")),
             ("/a", FORM, "x=ann", 200, None),
-            ("/a", FORM, "id=bob&id=ann", 400, None),
-            ("/a?id=ann", FORM, "id=bob", 400, None),
+            ("/a", FORM, "id=bob&id=ann", 429, Some("0")),
+            ("/a?id=ann", FORM, "id=bob", 429, Some("0")),
+            ("/a", FORM, "Id=bob&[id]x=ann", 429, Some("0")),
             ("/a", JSON, r#"[{"id":"ann"}]"#, 400, None),
             ("/a", GZIP, "x", 415, None),
             ("/a", &[JSON, FORM].concat(), "{}", 415, None),
@@ -98,7 +99,7 @@ async fn selectors_fail_closed() {
         &[
             ("/a", FORM, "OP=send", 200, Some("4")),
             ("/a", FORM, "op=read", 200, None),
-            ("/a", FORM, "op=read&op=send", 400, None),
+            ("/a", FORM, "op=read&op=send", 200, Some("3")),
         ],
     )
     .await;
@@ -106,6 +107,7 @@ async fn selectors_fail_closed() {
         "deny: 'body:op=send'",
         &[
             ("/a?op=send", JSON, "{}", 403, None),
+            ("/a", FORM, "op=read&op=send", 403, None),
             ("/a", GZIP, "x", 415, None),
         ],
     )
@@ -118,6 +120,7 @@ async fn selectors_fail_closed() {
             ("/a", JSON, r#"{"dry":true,"dry":null}"#, 200, Some("3")),
             ("/a?dry=true", JSON, "{}", 200, Some("2")),
             ("/a", GZIP, "x", 200, Some("1")),
+            ("/a?dry=", JSON, r#"{"dry":true}"#, 200, Some("0")),
         ],
     )
     .await;
@@ -172,4 +175,50 @@ async fn an_unreadable_field_is_not_reported_as_missing() {
         ],
     )
     .await;
+}
+
+#[tokio::test]
+async fn each_value_of_a_field_is_charged_once() {
+    assert_responses(
+        "by: 'body:id', missing: deny",
+        &[
+            ("/a?id=old", FORM, "id=new", 200, Some("4")),
+            ("/a", FORM, "id=old", 200, Some("3")),
+            ("/a?id=", FORM, "id=new", 200, Some("3")),
+            ("/a?id=NEW", FORM, "id=new", 200, Some("2")),
+            ("/a?id=", FORM, "id=", 403, None),
+        ],
+    )
+    .await;
+    assert_responses(
+        "by: 'body:a+body:b+body:c'",
+        &[
+            ("/a?a=1&b=1", FORM, "a=2&b=2&c=1", 200, Some("4")),
+            ("/a", FORM, "a=1&b=2&c=1", 200, Some("3")),
+            ("/a", FORM, "a=2&b=1&c=1", 200, Some("3")),
+            ("/a", FORM, "a=1&a=2&a=3&b=1&b=2&b=3&c=1&c=2", 400, None),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn only_rules_on_failed_logins_ignore_accents() {
+    for (hits, remaining) in [
+        ("{statuses: [200, 401]}", "3"),
+        ("{statuses: [200, 401]}, report: true", "4"),
+        ("{statuses: [2xx, 401]}", "4"),
+        ("{statuses: [200]}", "4"),
+    ] {
+        assert_responses(
+            &format!("by: 'body:id', exempt: 'body:id=bob', hits: {hits}"),
+            &[
+                ("/a", FORM, "id=ann", 200, Some("4")),
+                ("/a", FORM, "id=ánn", 200, Some(remaining)),
+                ("/a", FORM, "id=bob", 200, None),
+                ("/a", FORM, "id=bób", 200, Some("4")),
+            ],
+        )
+        .await;
+    }
 }

@@ -507,7 +507,7 @@ async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
     })
     .await;
     assert_eq!(status(&request(140_000)).await, 503);
-    assert_eq!(status(&request(128 << 10)).await, 200);
+    assert_eq!(status(&request(10_000)).await, 200);
     drop(slow);
     eventually("the buffer is released", async || {
         memory.waiting_body_bytes() == 0
