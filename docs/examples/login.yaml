@@ -18,9 +18,10 @@ upstreams:
 routing: {tolerant_upstreams: true}  # Restrictions also cover other letter case, a trailing slash and HEAD.
 routes:
   - name: login
-    # A prefix, because many frameworks also serve /login/.
-    path_prefix: /login
-    methods: [POST]
+    # Many frameworks also serve /login/, and Rails serves /login.json.
+    matches:
+      - {path_prefix: /login, methods: [POST]}
+      - {path_starts_with: /login., methods: [POST]}
     upstream: app
   - name: app
     upstream: app

@@ -46,13 +46,13 @@ routing: {tolerant_upstreams: true}  # Restrictions also cover other letter case
 routes:
   - {name: app, path_prefix: /app, upstream: app, auth: {from: jwt}}
   - {name: api, path_prefix: /api, upstream: app, auth: on}
-  - {name: reports, path_prefix: /api/reports, upstream: app, auth: on}
+  - {name: reports, matches: [{path_prefix: /api/reports}, {path_starts_with: /api/reports.}], upstream: app, auth: on}
   - {name: quota, path: /quota, respond: {quota: true}, auth: {from: [header:x-api-key, bearer, basic, jwt]}}
   - {name: builds, path_prefix: /builds, upstream: app, auth: on}
   - {name: chat, path: /v1/chat/completions, upstream: llm, auth: on, llm: off}  # the recipe sends no JSON; real clients need `llm: on`
-  - {name: login, path_prefix: /login, upstream: app, auth: on}
-  - {name: signin, path_prefix: /signin, methods: [POST], read_body: 64KiB, respond: {status: 401}}  # replace `respond` with your upstream
-  - {name: tenants, path_regex: "/tenants/(?<tenant>[^/]+)(/.*)?", upstream: app}
+  - {name: login, matches: [{path_prefix: /login}, {path_starts_with: /login.}], upstream: app, auth: on}
+  - {name: signin, path_regex: '/signin(\.[^/]*)?/?', methods: [POST], read_body: 64KiB, respond: {status: 401}}  # replace `respond` with your upstream
+  - {name: tenants, path_regex: "/tenants/(?<tenant>[^/.]+)([/.].*)?", upstream: app}
   - {name: search, path_prefix: /search, upstream: app}
   - {name: public, upstream: app}
 

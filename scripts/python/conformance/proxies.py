@@ -50,7 +50,7 @@ SURROUNDINGS = {
     "nginx.conf": {
         "http {": "proxy_cache_path /var/cache/pages keys_zone=pages:1m; proxy_cache pages; proxy_cache_valid any 1m;"
         "proxy_ignore_headers Cache-Control; proxy_intercept_errors on; proxy_next_upstream error http_429 http_503;",
-        "auth_request /_weir;": "deny 127.0.2.1; client_max_body_size 8m;"
+        "auth_request /_weir;": "deny 127.0.2.1; client_max_body_size 8m; proxy_set_header Host $host;"
         "location /spa { try_files /absent /index; } location /index { proxy_pass http://10.0.0.20:9000; }",
     },
     "haproxy.cfg": {
