@@ -12,6 +12,8 @@ use crate::{Config, HostMatch, PathMatch, RouteConfig, RouteMatch, UrlScheme, Va
 
 /// The maximum number of lookups and automaton states for one check, to keep the start of a node with many routes fast.
 const STEPS_MAX: usize = 500_000;
+/// The cost of building the automata for a search.
+const STEPS_PER_SEARCH: usize = 16;
 /// The host of samples for routes without `hosts` (RFC 2606).
 const ANY_HOST: &str = "host.invalid";
 
@@ -157,10 +159,10 @@ impl<'c> Prober<'c> {
     }
 
     fn search(&self, regexes: [&str; 2], is_usable: impl Fn(&str) -> bool) -> Vec<String> {
-        let mut budget = self.steps_left.get();
-        if budget == 0 {
+        if self.is_exhausted() {
             return Vec::new();
         }
+        let mut budget = self.steps_left.get().saturating_sub(STEPS_PER_SEARCH);
         let samples = common_samples(regexes, is_usable, &mut budget);
         self.steps_left.set(budget);
         samples

@@ -330,6 +330,10 @@ impl<'c> RateLimitState<'c> {
         let decider = shared.decider();
         self.pending_count_announcement = decider.start_gossip_flush(decision.due);
         let decision = &*self.decision.insert(decision);
+        let narrowed = decision
+            .denier()
+            .and_then(|state| without_other_keys(shared, charges, state.rule));
+        let charges = narrowed.as_deref().unwrap_or(charges);
         let request = DecidedRequest {
             decision,
             charges,
@@ -530,6 +534,22 @@ impl<'c> RateLimitState<'c> {
         let indices = self.shadow_denying_rules.iter();
         indices.map(|index| rule_name(shared, *index)).collect()
     }
+}
+
+/// If the denying `rule` has charged several keys, returns `charges` with only one that is over its limit, to name that client.
+#[cold]
+fn without_other_keys(shared: &ProxyShared, charges: &[Charge], rule: usize) -> Option<Vec<Charge>> {
+    let of_rule = || charges.iter().filter(|it| it.rule == rule);
+    of_rule().nth(1)?;
+    let denied =
+        of_rule().find(|it| shared.limiter().peek(&[**it], wall_clock()).outcome != Outcome::Admitted)?;
+    Some(
+        charges
+            .iter()
+            .filter(|it| it.rule != rule || it.key == denied.key)
+            .copied()
+            .collect(),
+    )
 }
 
 /// Passes the upstream's status and headers to `meter`. If Weir generated the response itself, settles the meter's cost

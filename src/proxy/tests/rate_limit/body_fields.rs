@@ -222,3 +222,22 @@ async fn only_rules_on_failed_logins_ignore_accents() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn a_denial_names_the_value_that_is_over_its_limit() {
+    use crate::tests::access_log::{next_log_line, start_with_access_log};
+
+    let upstream = MockUpstream::spawn_echo().await;
+    let config = format!("{ROUTES}\nrules: [{{name: r, by: 'body:id', windows: 1/year}}]");
+    let (gateway, lines) = start_with_access_log(upstream.address, &config);
+    for (query, body, status) in [("ann", "ann", 200), ("ann", "bob", 429), ("bob", "ann", 429)] {
+        let request = format!("POST /a?id={query} HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\nid={body}");
+        assert_eq!(
+            with_timeout(gateway.send_request(&request)).await.status(),
+            status
+        );
+        let mut line = next_log_line(&lines);
+        line["path"].take();
+        assert!(line.to_string().contains("\"ann\""), "{line}");
+    }
+}
