@@ -38,7 +38,7 @@ const ASCII_EQUIVALENTS: [(&str, &str); 20] = [
 ];
 
 /// The alphabetic characters without a combining class that those collations ignore, or that are invisible.
-const ALPHABETIC_MARKS: [RangeInclusive<u32>; 26] = [
+const ALPHABETIC_MARKS: [RangeInclusive<u32>; 27] = [
     0x640..=0x640,
     0x824..=0x828,
     0x900..=0x903,
@@ -65,6 +65,7 @@ const ALPHABETIC_MARKS: [RangeInclusive<u32>; 26] = [
     0xa80b..=0xa80b,
     0xa880..=0xa881,
     0xa980..=0xa983,
+    0xfe73..=0xfe73,
 ];
 
 /// The differences between values that a rule ignores.

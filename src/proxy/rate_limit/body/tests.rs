@@ -146,7 +146,7 @@ fn an_account_has_one_key_under_the_spellings_that_databases_equate() {
         "a\u{1}nn",
         "a\u{345}nn",
         "a\u{903}n\u{640}n",
-        "a\u{fe70}nn",
+        "a\u{fe70}n\u{fe73}n",
         "\u{363}nn",
         "ａnn\u{3099}",
     ] {
