@@ -19,10 +19,9 @@ use super::load_generator::{LoadGenerator, RequestOutcome, RequestRecord};
 use super::plan::{ComparedMode, Pattern, ScheduledRequest, Traffic, first_window, measured_windows};
 use super::probes::{Latencies, convergence, measure_latencies};
 use super::progress::ProgressLine;
-use super::relay::Relay;
 use super::statistics::{AdmissionStats, Percentiles};
 use super::testbed::Testbed;
-use crate::local_cluster::{Processes, Upstream};
+use crate::local_cluster::{Processes, Relay, Upstream};
 
 /// The time reserved for opening connections before the first measured window.
 const CONNECTION_SETUP_TIME: Duration = Duration::from_millis(300);

@@ -6,7 +6,7 @@
 //! - `args`, `validation`: the flags, and the checks of their combinations.
 //! - `command`: measures each mode in turn, and prints the result.
 //! - `plan`: the modes, the traffic patterns and the request schedule.
-//! - `fault`, `relay`: the faults, and the UDP relay that injects partitions and loss.
+//! - `fault`: the faults that can be injected.
 //! - `testbed`: the processes of one mode.
 //! - `measurement`: the run of one mode, from startup to its result.
 //! - `probes`, `load_generator`, `gossip_traffic`: measure latency and convergence, admissions, and gossip volume.
@@ -22,7 +22,6 @@ mod measurement;
 mod plan;
 mod probes;
 mod progress;
-mod relay;
 mod report;
 mod statistics;
 mod testbed;

@@ -9,9 +9,8 @@ use super::args::CompareArgs;
 use super::fault;
 use super::plan::ComparedMode;
 use super::probes::{CONVERGENCE_PROBE_LIMIT, CONVERGENCE_PROBE_RULE};
-use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::{Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream};
+use crate::local_cluster::{Cluster, ClusterSetup, GossipPorts, Node, Processes, Relay, Upstream};
 
 /// The processes and servers started for one mode. Dropping it stops all of them.
 #[derive(Default)]
