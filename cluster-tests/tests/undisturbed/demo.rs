@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::SERIAL_TEST_LOCK;
 
 #[test]
-fn the_demo_admits_three_times_the_limit_in_local_mode_and_once_in_bounded_mode() {
+fn the_demo_admits_the_limit_per_node_in_local_mode_per_side_in_gossip_mode_and_once_in_bounded_mode() {
     let _alone = SERIAL_TEST_LOCK.blocking_lock();
     let output = binary::run_weir(&["demo", "--json"]);
     assert!(output.status.success(), "{output:?}");
@@ -38,6 +38,10 @@ fn the_demo_admits_three_times_the_limit_in_local_mode_and_once_in_bounded_mode(
             run("local", "burst", 100, "10s", 300),
             run("gossip", "burst", 100, "10s", at_once),
             run("bounded", "burst", 100, "10s", 100),
+        ], "partition_runs": [
+            run("local", "partitioned", 5, "3s", 15),
+            run("gossip", "partitioned", 5, "3s", 10),
+            run("bounded", "partitioned", 5, "3s", 5),
         ]})
     );
 }
@@ -48,12 +52,13 @@ fn the_demo_shows_each_response_and_a_table() {
     let output = binary::run_weir(&["demo", "--nodes", "2", "--limit", "3/hour"]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
-    // Each of the three modes gets 2·3 + 3 sequential requests.
+    // Each of the three modes gets 2·3 + 3 sequential requests, and 2·5 + 5 during the partition.
     let answers = text.lines().filter(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
         matches!(columns[..], [_number, "a" | "b", "200" | "429", _remaining])
     });
-    assert_eq!(answers.count(), 27, "{text}");
+    assert_eq!(answers.count(), 27 + 45, "{text}");
+    assert!(text.contains("between [a] and [b]"), "{text}");
     assert!(text.contains("X-RateLimit-Remaining-Hour"), "{text}");
     assert!(text.contains("ratio") && text.contains("2.00"), "{text}");
     assert!(

@@ -80,9 +80,7 @@ impl Testbed {
         let mut gossip = GossipPorts::reserve(args.nodes)?;
         let loss = fault::loss_rate(&args.faults);
         if loss > 0.0 || !fault::partition_intervals(&args.faults).is_empty() {
-            let (relay, advertised) = Relay::start(gossip.advertised, loss, args.seed).await?;
-            self.relay = Some(relay);
-            gossip.advertised = advertised;
+            self.relay = Some(gossip.start_relay(loss, args.seed).await?);
         }
         let mode = mode.to_string();
         let flags = ["--sync-mode", &mode, "--ratelimit-listen", "127.0.0.1:0"];

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use http::StatusCode;
-use weir_core::SyncMode;
+use weir_core::{SyncMode, WindowLimit};
 use weir_telemetry::clock::wall_clock;
 
 use crate::args::DemoArgs;
@@ -48,7 +48,8 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
 #[derive(Clone, Debug)]
 pub(super) struct DemoPlan {
     node_count: u16,
-    /// The scenarios, in the order in which they run.
+    limit: WindowLimit,
+    /// The scenarios without a fault, in the order in which they run.
     scenarios: Vec<Scenario>,
 }
 
@@ -82,42 +83,76 @@ impl DemoPlan {
         }
         Ok(Self {
             node_count,
+            limit,
             scenarios,
         })
     }
 
     async fn run(&self, processes: &mut Processes, report: &mut ReportPrinter<Stdout>) -> anyhow::Result<()> {
-        let upstream = Upstream::start(processes).await?;
-        let setup = ClusterSetup {
-            config_yaml: &node_config_yaml(&self.scenarios, &upstream.address, self.node_count),
-            extra_node_flags: &[],
-            gossip_ports: GossipPorts::reserve(self.node_count)?,
-        };
-        let cluster = Cluster::start(processes, setup).await?;
+        let gossip_ports = GossipPorts::reserve(self.node_count)?;
+        let (upstream, cluster) = self
+            .start_cluster(&self.scenarios, gossip_ports, processes)
+            .await?;
         report.print_cluster(&upstream, &cluster)?;
         let mut runs = Vec::new();
         for scenario in &self.scenarios {
-            report.print_intro(scenario)?;
-            let admitted = scenario
-                .run_and_count_admitted((&upstream, &cluster), processes, report)
-                .await?;
-            let run = ModeResult::new(scenario, self.node_count, admitted);
-            report.print_result(&run)?;
-            runs.push(run);
+            runs.push(scenario.run((&upstream, &cluster), processes, report).await?);
         }
-        report.print_summary(&runs)?;
+        let partition_runs = match self.node_count {
+            1 => Vec::new(),
+            _ => self.run_partitioned(processes, report).await?,
+        };
+        report.print_summary(&runs, &partition_runs)?;
         Ok(())
+    }
+
+    /// Runs each mode during a partition. This takes a second cluster, because the relay would delay the gossip of the bursts.
+    async fn run_partitioned(
+        &self,
+        processes: &mut Processes,
+        report: &mut ReportPrinter<Stdout>,
+    ) -> anyhow::Result<Vec<ModeResult>> {
+        processes.kill_all().await;
+        report.print_second_cluster()?;
+        let scenarios =
+            MODES.map(|mode| Scenario::new(mode, Pattern::Partitioned, self.node_count, self.limit));
+        let mut gossip_ports = GossipPorts::reserve(self.node_count)?;
+        let relay = gossip_ports.start_relay(0.0, 0).await?;
+        let (upstream, cluster) = self.start_cluster(&scenarios, gossip_ports, processes).await?;
+        cluster.wait_for_shares(processes).await?;
+        report.print_partition(cluster.partition(&relay, processes).await?)?;
+        let mut runs = Vec::new();
+        for scenario in scenarios {
+            runs.push(scenario.run((&upstream, &cluster), processes, report).await?);
+        }
+        Ok(runs)
+    }
+
+    async fn start_cluster(
+        &self,
+        scenarios: &[Scenario],
+        gossip_ports: GossipPorts,
+        processes: &mut Processes,
+    ) -> anyhow::Result<(Upstream, Cluster)> {
+        let upstream = Upstream::start(processes).await?;
+        let setup = ClusterSetup {
+            config_yaml: &node_config_yaml(scenarios, &upstream.address, self.node_count),
+            extra_node_flags: &[],
+            gossip_ports,
+        };
+        Ok((upstream, Cluster::start(processes, setup).await?))
     }
 }
 
 impl Scenario {
-    /// Sends all requests within one window, under a new client identity, and returns how many were admitted.
-    async fn run_and_count_admitted(
+    /// Sends all requests within one window, under a new client identity, and prints how many were admitted.
+    async fn run(
         self,
         (upstream, cluster): (&Upstream, &Cluster),
         processes: &mut Processes,
         report: &mut ReportPrinter<Stdout>,
-    ) -> anyhow::Result<u64> {
+    ) -> anyhow::Result<ModeResult> {
+        report.print_intro(&self)?;
         for attempt in 1..=SCENARIO_ATTEMPTS_MAX {
             if self.mode == SyncMode::Bounded {
                 cluster.wait_for_shares(processes).await?;
@@ -129,7 +164,9 @@ impl Scenario {
             let identity = format!("{}-{attempt}", self.name());
             let before = upstream.request_count().await?;
             let responses = match self.pattern {
-                Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
+                Pattern::Sequential | Pattern::Partitioned => {
+                    self.send_sequentially(&identity, &cluster.nodes, report).await?
+                }
                 Pattern::Burst => {
                     let requests = usize::try_from(self.request_count)?;
                     let client = DemoClient::new(&identity, &cluster.nodes, &self.name(), requests)?;
@@ -148,7 +185,9 @@ impl Scenario {
                 received == admitted,
                 "count mismatch: {admitted} requests returned 200, but the upstream received {received}"
             );
-            return Ok(admitted);
+            let result = ModeResult::new(&self, u16::try_from(cluster.nodes.len())?, admitted);
+            report.print_result(&result)?;
+            return Ok(result);
         }
         bail!(
             "in all {SCENARIO_ATTEMPTS_MAX} attempts, the window of `{}` ended before {} requests were sent: use a \

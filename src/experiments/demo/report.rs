@@ -8,7 +8,7 @@ use weir_core::SyncMode;
 
 use super::client::NodeResponse;
 use super::scenario::{Pattern, Scenario};
-use crate::local_cluster::{Cluster, Upstream};
+use crate::local_cluster::{Cluster, Node, Upstream};
 
 /// The result of one mode.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -71,6 +71,19 @@ impl<W: Write> ReportPrinter<W> {
         self.print_line("\nAll nodes have joined the cluster.")
     }
 
+    /// Announces the cluster that is partitioned next, which takes a few seconds.
+    pub(super) fn print_second_cluster(&mut self) -> io::Result<()> {
+        self.print_line("\nStarting new nodes, and splitting their network in two...")
+    }
+
+    /// Prints the nodes on each side of the partition.
+    pub(super) fn print_partition(&mut self, sides: [&[Node]; 2]) -> io::Result<()> {
+        let [one, other] = sides.map(|side| Vec::from_iter(side.iter().map(|node| &*node.id)).join(", "));
+        self.print_line(format_args!(
+            "No gossip passes between [{one}] and [{other}]. The client still reaches every node."
+        ))
+    }
+
     /// Prints the description of `scenario` before its requests are sent.
     pub(super) fn print_intro(&mut self, scenario: &Scenario) -> io::Result<()> {
         let behavior = match scenario.mode {
@@ -81,6 +94,7 @@ impl<W: Write> ReportPrinter<W> {
         let traffic = match scenario.pattern {
             Pattern::Sequential => "one client sends requests sequentially, round-robin across the nodes",
             Pattern::Burst => "one client sends all requests concurrently, across all nodes",
+            Pattern::Partitioned => "one client sends requests sequentially, to both sides of the partition",
         };
         let (mode, limit) = (scenario.mode, scenario.limit);
         self.print_line(format_args!(
@@ -117,12 +131,18 @@ impl<W: Write> ReportPrinter<W> {
         self.print_line("The window ended during the run; retrying with a new client.")
     }
 
-    /// Prints the results of all scenarios.
-    pub(super) fn print_summary(&mut self, runs: &[ModeResult]) -> io::Result<()> {
+    /// Prints the results of all scenarios. In JSON, `runs` holds only those without a fault, as in earlier releases.
+    pub(super) fn print_summary(
+        &mut self,
+        runs: &[ModeResult],
+        partition_runs: &[ModeResult],
+    ) -> io::Result<()> {
         if self.is_json {
-            return writeln!(self.out, "{}", serde_json::json!({ "runs": runs }));
+            let document = serde_json::json!({ "runs": runs, "partition_runs": partition_runs });
+            return writeln!(self.out, "{document}");
         }
-        writeln!(self.out, "\n{}\n{}", result_table(runs), conclusion(runs))
+        let table = result_table(runs.iter().chain(partition_runs));
+        writeln!(self.out, "\n{table}\n{}", conclusion(runs, partition_runs))
     }
 
     fn print_line(&mut self, text: impl std::fmt::Display) -> io::Result<()> {
@@ -133,24 +153,37 @@ impl<W: Write> ReportPrinter<W> {
     }
 }
 
-/// Returns the concluding sentences: one about local counters, and one about shared counters.
-fn conclusion(runs: &[ModeResult]) -> String {
-    let max_ratio = |includes: fn(SyncMode) -> bool| {
-        let ratios = runs.iter().filter(|run| includes(run.mode)).map(|run| run.ratio);
-        ratios.reduce(f64::max)
-    };
+/// Returns the concluding sentences: about local counters, about shared counters, and about the partition.
+fn conclusion(runs: &[ModeResult], partition_runs: &[ModeResult]) -> String {
+    use SyncMode::{Bounded, Gossip, Local};
     let nodes = runs.first().map_or(0, |run| run.nodes);
-    let local = max_ratio(|mode| mode == SyncMode::Local);
-    let local =
-        local.map(|ratio| format!("With local counters, {nodes} nodes admitted {ratio:.2} times the limit."));
-    let shared = max_ratio(|mode| mode != SyncMode::Local);
-    let shared = shared
-        .map(|ratio| format!("With shared counters, they admitted at most {ratio:.2} times the limit."));
-    let lines: Vec<String> = local.into_iter().chain(shared).collect();
+    let mut lines = Vec::new();
+    if let Some(ratio) = highest_ratio(runs, &[Local]) {
+        lines.push(format!(
+            "With local counters, {nodes} nodes admitted {ratio:.2} times the limit."
+        ));
+    }
+    if let Some(ratio) = highest_ratio(runs, &[Gossip, Bounded]) {
+        lines.push(format!(
+            "With shared counters, they admitted at most {ratio:.2} times the limit."
+        ));
+    }
+    if let [Some(gossip), Some(bounded)] =
+        [Gossip, Bounded].map(|mode| highest_ratio(partition_runs, &[mode]))
+    {
+        lines.push(format!(
+            "During the partition, gossip mode admitted {gossip:.2} times the limit, and bounded mode {bounded:.2} times."
+        ));
+    }
     lines.join("\n")
 }
 
-fn result_table(runs: &[ModeResult]) -> Table {
+fn highest_ratio(runs: &[ModeResult], modes: &[SyncMode]) -> Option<f64> {
+    let runs = runs.iter().filter(|run| modes.contains(&run.mode));
+    runs.map(|run| run.ratio).reduce(f64::max)
+}
+
+fn result_table<'a>(runs: impl Iterator<Item = &'a ModeResult>) -> Table {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header(["requests", "mode", "limit", "sent", "admitted", "ratio"]);
@@ -158,6 +191,7 @@ fn result_table(runs: &[ModeResult]) -> Table {
         let requests = match run.pattern {
             Pattern::Sequential => "one by one",
             Pattern::Burst => "all at once",
+            Pattern::Partitioned => "in a partition",
         };
         table.add_row([
             requests.to_owned(),
@@ -199,13 +233,13 @@ mod tests {
         report.print_intro(&scenario).unwrap();
         report.print_retry().unwrap();
         report.print_result(&sample_mode_result()).unwrap();
-        report.print_summary(&[sample_mode_result()]).unwrap();
+        report.print_summary(&[sample_mode_result()], &[]).unwrap();
         String::from_utf8(out).unwrap()
     }
 
     #[test]
     fn json_is_one_document_and_nothing_else() {
-        let expected = r#"{"runs":[{"mode":"local","pattern":"sequential","nodes":3,"limit":5,"window":"minute","sent":20,"admitted":15,"ratio":3.0}]}"#;
+        let expected = r#"{"runs":[{"mode":"local","pattern":"sequential","nodes":3,"limit":5,"window":"minute","sent":20,"admitted":15,"ratio":3.0}],"partition_runs":[]}"#;
         let document: serde_json::Value = serde_json::from_str(&render_output(true)).unwrap();
         assert_eq!(
             document,
@@ -224,10 +258,17 @@ mod tests {
             ratio: 1.0,
             ..burst.clone()
         };
+        let partition_runs =
+            [(SyncMode::Gossip, 2.0), (SyncMode::Bounded, 0.8)].map(|(mode, ratio)| ModeResult {
+                mode,
+                ratio,
+                ..sample_mode_result()
+            });
         assert_eq!(
-            conclusion(&[sample_mode_result(), burst, shared]),
+            conclusion(&[sample_mode_result(), burst, shared], &partition_runs),
             "With local counters, 3 nodes admitted 3.00 times the limit.\n\
-             With shared counters, they admitted at most 1.02 times the limit."
+             With shared counters, they admitted at most 1.02 times the limit.\n\
+             During the partition, gossip mode admitted 2.00 times the limit, and bounded mode 0.80 times."
         );
     }
 

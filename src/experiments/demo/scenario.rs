@@ -22,6 +22,10 @@ const BURST_SCENARIO_LIMIT_MAX: u64 = 100;
 const BURST_SCENARIO_LIMIT_MIN: u64 = 10;
 const REQUESTS_PER_BURST: u64 = 400;
 
+/// The limit during the partition. Its window is short, because the second cluster waits for its first shares again.
+const PARTITION_SCENARIO_LIMIT: u64 = 5;
+const PARTITION_SCENARIO_WINDOW: Duration = Duration::from_secs(3);
+
 /// The time budget per request. A scenario's total budget also includes `BASE_TIME_BUDGET`, and is several times what the
 /// scenario needs. That total must fit into the remainder of a window.
 const TIME_BUDGET_PER_REQUEST: Duration = Duration::from_millis(2);
@@ -35,6 +39,8 @@ pub(super) enum Pattern {
     Sequential,
     /// All requests at once, across all nodes.
     Burst,
+    /// Like `Sequential`, while the two halves of the cluster cannot reach each other.
+    Partitioned,
 }
 
 /// A demo scenario: one sync mode with one traffic pattern.
@@ -70,6 +76,10 @@ impl Scenario {
                     period: Period::try_every(WINDOW_MAX).expect("ten seconds are a period"),
                 }
             }
+            (Pattern::Partitioned, _) => WindowLimit {
+                limit: Limit::try_new(PARTITION_SCENARIO_LIMIT).expect("above zero"),
+                period: Period::try_every(PARTITION_SCENARIO_WINDOW).expect("whole seconds are a period"),
+            },
             (Pattern::Sequential, SyncMode::Bounded) => WindowLimit {
                 period: short,
                 ..limit
@@ -89,6 +99,7 @@ impl Scenario {
         let pattern = match self.pattern {
             Pattern::Sequential => "sequential",
             Pattern::Burst => "burst",
+            Pattern::Partitioned => "partitioned",
         };
         format!("{pattern}-{}", self.mode)
     }

@@ -14,6 +14,7 @@ use tempfile::NamedTempFile;
 use weir_client::http::Client;
 
 use super::process::Processes;
+use super::relay::Relay;
 
 /// The timeout for all nodes to meet a condition. Peer discovery takes a few gossip rounds of 100 ms. In bounded mode, nodes
 /// get their shares when the next ten-second window starts, or one window later on a stalled machine.
@@ -67,7 +68,7 @@ pub(crate) struct ClusterSetup<'a> {
 pub(crate) struct GossipPorts {
     sockets: Vec<UdpSocket>,
     /// The gossip address that each node advertises. Defaults to its reserved port.
-    pub(crate) advertised: Vec<SocketAddr>,
+    advertised: Vec<SocketAddr>,
 }
 
 impl GossipPorts {
@@ -78,6 +79,13 @@ impl GossipPorts {
         let addresses = sockets.iter().map(UdpSocket::local_addr);
         let advertised = addresses.collect::<Result<_, _>>()?;
         Ok(Self { sockets, advertised })
+    }
+
+    /// Starts a relay between the nodes, and makes them advertise it. See [`Relay::start`] for `loss` and `seed`.
+    pub(crate) async fn start_relay(&mut self, loss: f64, seed: u64) -> anyhow::Result<Relay> {
+        let (relay, advertised) = Relay::start(self.advertised.clone(), loss, seed).await?;
+        self.advertised = advertised;
+        Ok(relay)
     }
 }
 
@@ -141,39 +149,57 @@ impl Cluster {
                 .with_context(|| format!("unexpected startup line from {process}: `{line}`"))?;
             cluster.nodes.push(node);
         }
-        let count = cluster.nodes.len();
-        let goal = "discover all peers and become ready";
-        let is_ready = async |node: &Node| node.is_ready_with_peers(count).await;
-        cluster.wait_for_all_nodes(processes, goal, is_ready).await?;
+        wait_until_connected(&cluster.nodes, processes, "discover all peers and become ready").await?;
         Ok(cluster)
+    }
+
+    /// Partitions the nodes at `relay`, and returns both sides once each has noticed that the other is gone.
+    pub(crate) async fn partition(
+        &self,
+        relay: &Relay,
+        processes: &mut Processes,
+    ) -> anyhow::Result<[&[Node]; 2]> {
+        relay.set_partitioned(true);
+        let sides: [&[Node]; 2] = self.nodes.split_at(relay.first_node_of_second_side()).into();
+        for side in sides {
+            wait_until_connected(side, processes, "notice the partition").await?;
+        }
+        Ok(sides)
     }
 
     /// Waits until every node has its bounded mode share of the limits for the current windows.
     pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
-        self.wait_for_all_nodes(processes, "get a share", Node::has_shares)
-            .await
+        wait_for_all_nodes(&self.nodes, processes, "get a share", Node::has_shares).await
     }
+}
 
-    /// Waits until `condition` is true for every node. `goal` describes it in the timeout error.
-    async fn wait_for_all_nodes(
-        &self,
-        processes: &mut Processes,
-        goal: &str,
-        condition: impl AsyncFn(&Node) -> anyhow::Result<bool>,
-    ) -> anyhow::Result<()> {
-        let deadline = Instant::now() + CLUSTER_WAIT_TIMEOUT;
-        for node in &self.nodes {
-            while !condition(node).await? {
-                processes.check_running()?;
-                if Instant::now() >= deadline {
-                    let id = &node.id;
-                    bail!("timed out after {CLUSTER_WAIT_TIMEOUT:?} waiting for node {id} to {goal}");
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
+/// Waits until each of `nodes` is ready, and has as many live peers as there are other `nodes`.
+async fn wait_until_connected(nodes: &[Node], processes: &mut Processes, goal: &str) -> anyhow::Result<()> {
+    wait_for_all_nodes(nodes, processes, goal, async |node: &Node| {
+        node.is_ready_with_peers(nodes.len()).await
+    })
+    .await
+}
+
+/// Waits until `condition` is true for each of `nodes`. `goal` describes it in the timeout error.
+async fn wait_for_all_nodes(
+    nodes: &[Node],
+    processes: &mut Processes,
+    goal: &str,
+    condition: impl AsyncFn(&Node) -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
+    let deadline = Instant::now() + CLUSTER_WAIT_TIMEOUT;
+    for node in nodes {
+        while !condition(node).await? {
+            processes.check_running()?;
+            if Instant::now() >= deadline {
+                let id = &node.id;
+                bail!("timed out after {CLUSTER_WAIT_TIMEOUT:?} waiting for node {id} to {goal}");
             }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 impl Node {

@@ -126,7 +126,7 @@ impl Processes {
         killed.with_context(|| format!("failed to kill {name}"))
     }
 
-    /// Kills every child and waits for it to exit.
+    /// Kills every child, waits for it to exit, and stops tracking it.
     pub(crate) async fn kill_all(&mut self) {
         // Both calls fail only for a child that has already exited.
         for process in &mut self.children {
@@ -135,6 +135,7 @@ impl Processes {
         for process in &mut self.children {
             let _ = process.child.wait().await;
         }
+        self.children.clear();
     }
 }
 

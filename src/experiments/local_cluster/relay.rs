@@ -77,6 +77,11 @@ impl Relay {
         self.state.is_partitioned.store(is_partitioned, Relaxed);
     }
 
+    /// Returns the index of the first node on the second side of a partition.
+    pub(crate) fn first_node_of_second_side(&self) -> usize {
+        self.state.first_node_of_second_side()
+    }
+
     /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
         let counts = self.state.datagram_counts.each_ref();
@@ -90,6 +95,10 @@ impl Relay {
 }
 
 impl RelayState {
+    fn first_node_of_second_side(&self) -> usize {
+        self.node_addresses.len().div_ceil(2)
+    }
+
     async fn forward_to(&self, receiver: usize, mut rng: StdRng) {
         let [forwarded, lost, blocked] = &self.datagram_counts;
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
@@ -101,7 +110,7 @@ impl RelayState {
             let Some(sender) = self.node_addresses.iter().position(|node| *node == from) else {
                 continue;
             };
-            let half = self.node_addresses.len().div_ceil(2);
+            let half = self.first_node_of_second_side();
             let is_across = (sender < half) != (receiver < half);
             let counter = if is_across && self.is_partitioned.load(Relaxed) {
                 blocked
