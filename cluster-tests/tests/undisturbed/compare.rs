@@ -152,6 +152,53 @@ async fn a_running_cluster_is_switched_to_each_mode_and_back() {
 }
 
 #[tokio::test]
+async fn a_limit_that_a_running_cluster_does_not_confirm_is_reported_as_assumed() {
+    let _alone = SERIAL_TEST_LOCK.lock().await;
+    let cluster = Cluster::with_limit(30)
+        .node_count(1)
+        .rate_limit(30, "2s")
+        .start()
+        .await;
+    let target = format!("http://{}", cluster.proxy_addresses()[0]);
+    let outputs = tokio::task::spawn_blocking(move || {
+        ["30/2s", "50/second"].map(|limit| {
+            let output = binary::run_weir(&[
+                "compare",
+                "--target",
+                &target,
+                "--limit",
+                limit,
+                "--duration",
+                "1s",
+            ]);
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8_lossy(&output.stdout).into_owned()
+        })
+    });
+    let [confirmed, assumed] = outputs.await.expect("it does not panic");
+    assert!(
+        confirmed.contains("The cluster admitted 30 of") && !confirmed.contains("assume"),
+        "{confirmed}"
+    );
+    assert!(
+        assumed.contains("assume a limit of 50/second, but the cluster's responses state 30/2s"),
+        "{assumed}"
+    );
+}
+
+#[test]
+fn a_partition_after_the_limit_is_spent_is_reported_as_ineffective() {
+    let _alone = SERIAL_TEST_LOCK.blocking_lock();
+    let flags = "compare --modes gossip --limit 5/4s --duration 3s --fault partition:2s..3s";
+    let output = binary::run_weir(&Vec::from_iter(flags.split(' ')));
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.contains("had no chance to matter in gossip mode"),
+        "{output:?}"
+    );
+}
+
+#[tokio::test]
 async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
     let _alone = SERIAL_TEST_LOCK.lock().await;
     let cluster = Cluster::with_limit(30)
@@ -203,7 +250,7 @@ fn what_cannot_be_compared_is_refused_with_the_reason() {
         (&["--limit", "5/100ms"], "at least one second"),
         (&["--modes", "redis"], "--redis HOST:PORT"),
         (&["--fault", "kill:4@1s"], "the cluster has 3"),
-        (&["--fault", "flood:1s"], "partition:2s..4s"),
+        (&["--fault", "flood:1s"], "partition:0s..4s"),
         (&["--limit-by", "all", "--clients", "2"], "would share one limit"),
         (
             &["--rate", "20000", "--duration", "10m"],

@@ -60,8 +60,8 @@ pub struct CompareArgs {
     /// Redis server for the `redis` mode, a reference gateway that increments a Redis counter per request.
     #[arg(long, value_name = "HOST:PORT")]
     pub redis: Option<String>,
-    /// Fault to inject in every mode; can be repeated. `partition:2s..4s` splits the cluster in half from 2s
-    /// to 4s, `kill:1@3s` kills the first node at 3s, and `loss:10%` drops 10% of the datagrams between
+    /// Fault to inject in every mode; can be repeated. `partition:0s..4s` splits the cluster in half from 0s
+    /// to 4s, `kill:1@200ms` kills the first node at 200ms, and `loss:10%` drops 10% of the datagrams between
     /// nodes.
     #[arg(long = "fault", value_name = "FAULT", value_delimiter = ',')]
     pub faults: Vec<Fault>,

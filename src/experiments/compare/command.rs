@@ -9,9 +9,9 @@ use weir_client::sync_mode;
 use crate::compare::args::CompareArgs;
 use crate::compare::measurement::{self, ModeResult};
 use crate::compare::progress::ProgressLine;
-use crate::compare::report;
 use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{ineffective_flag_warnings, select_modes, validate_args};
+use crate::compare::{report, stated_limit};
 use crate::local_cluster::wait_for_interrupt;
 
 /// Runs the comparison, and prints the result. All child processes have exited when this returns.
@@ -25,6 +25,13 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     let warnings = ineffective_flag_warnings(args).map(str::to_owned);
     for reason in omitted.into_iter().chain(warnings) {
         writeln!(io::stderr(), "weir: {reason}")?;
+    }
+    let limit_warning = match args.targets.first() {
+        Some(target) => stated_limit::check(target, args.limit).await?,
+        None => None,
+    };
+    if let Some(warning) = &limit_warning {
+        writeln!(io::stderr(), "weir: warning: {warning}")?;
     }
     let previous = match &args.admin {
         Some(admin) => Some((admin, sync_mode::active_mode(admin, token.as_deref()).await?)),
@@ -50,11 +57,15 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
             format!("failed to switch the cluster back to {previous} mode: run `weir mode {previous}`")
         })?;
     }
-    let comparison = Comparison::new(args, runs?);
+    let comparison = Comparison::new(args, runs?, limit_warning);
     let text = if args.json {
         serde_json::to_string(&comparison)?
     } else {
-        comparison.result_table().to_string()
+        format!(
+            "{}\n{}",
+            comparison.result_table(),
+            comparison.conclusion.join("\n")
+        )
     };
     writeln!(io::stdout(), "{text}")?;
     // Written last, so that a full disk does not lose the printed result.

@@ -97,7 +97,7 @@ impl FromStr for Fault {
     fn from_str(text: &str) -> Result<Self, RuleError> {
         parse_fault(text).ok_or_else(|| {
             RuleError(format!(
-                "invalid fault `{text}`: expected a value such as `partition:2s..4s`, `kill:1@3s` or `loss:10%`"
+                "invalid fault `{text}`: expected a value such as `partition:0s..4s`, `kill:1@200ms` or `loss:10%`"
             ))
         })
     }

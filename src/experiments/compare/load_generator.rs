@@ -34,6 +34,8 @@ const REQUESTS_PER_YIELD: usize = 32;
 pub(crate) struct RequestRecord {
     /// The send time, relative to the start of the first window.
     pub(crate) sent_at: Duration,
+    /// The time of the response or the failure, on the same scale.
+    pub(crate) ended_at: Duration,
     pub(crate) node_index: usize,
     pub(crate) client_index: u32,
     /// The start of the window in which the request was decided.
@@ -104,7 +106,11 @@ impl LoadGenerator {
                 tokio::task::yield_now().await;
             }
             let (nodes, arrival) = (self.clone(), *arrival);
-            tasks.spawn(async move { nodes.send_one(arrival, begin).await });
+            tasks.spawn(async move {
+                let mut record = nodes.send_one(arrival, begin).await;
+                record.ended_at = begin.elapsed();
+                record
+            });
         }
         tasks.join_all().await
     }
@@ -113,6 +119,7 @@ impl LoadGenerator {
         let (path, headers) = client_path_and_headers(arrival.client_index, &self.count_by);
         let mut exchange = RequestRecord {
             sent_at: begin.elapsed(),
+            ended_at: Duration::ZERO,
             node_index: arrival.node_index,
             client_index: arrival.client_index,
             window_start: UnixMillis(0),

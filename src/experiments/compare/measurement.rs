@@ -85,10 +85,12 @@ impl ModeResult {
     }
 }
 
-/// The raw measurements from which the charts of a run are drawn.
+/// The raw measurements of a run, for its charts and its conclusion.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChartData {
     pub(crate) requests: Vec<RequestRecord>,
+    /// The end of the last measured window; `None` if the limit has no windows.
+    pub(crate) measured_until: Option<UnixMillis>,
     pub(crate) latencies: Latencies,
     pub(crate) convergence: Vec<Duration>,
     pub(crate) gossip_samples: Vec<GossipSample>,
@@ -236,6 +238,7 @@ async fn measure(
     };
     let mut details = ChartData {
         requests: exchanges,
+        measured_until: windows.last().map(|window| window.end),
         latencies,
         convergence,
         gossip_samples: gossip?,
@@ -384,4 +387,32 @@ async fn inject_faults(
         ));
     }
     Ok(observed)
+}
+
+#[cfg(test)]
+impl ModeResult {
+    /// Returns the result of `mode` on three nodes that received no requests.
+    pub(crate) fn without_requests(mode: ComparedMode) -> Self {
+        Self {
+            mode,
+            pattern: Pattern::Even,
+            nodes: 3,
+            limit: 100,
+            window_s: Some(10.0),
+            windows: 1,
+            clients: 1,
+            tally: AdmissionStats::default(),
+            upstream_received: None,
+            upstream_peak: None,
+            unanswered: 0,
+            latency_ms: None,
+            limited_ms: None,
+            unlimited_ms: None,
+            gossip_bytes_per_second: None,
+            gossip_datagrams_per_second: None,
+            convergence_ms: None,
+            faults: Vec::new(),
+            details: ChartData::default(),
+        }
+    }
 }

@@ -10,6 +10,7 @@
 //! - `testbed`: the processes of one mode.
 //! - `measurement`: the run of one mode, from startup to its result.
 //! - `probes`, `load_generator`, `gossip_traffic`: measure latency and convergence, admissions, and gossip volume.
+//! - `stated_limit`: checks `--limit` against the headers of a running cluster.
 //! - `statistics`: admission ratios and percentiles.
 //! - `progress`, `report`: the progress bar, and the output formats.
 
@@ -23,6 +24,7 @@ mod plan;
 mod probes;
 mod progress;
 mod report;
+mod stated_limit;
 mod statistics;
 mod testbed;
 mod validation;

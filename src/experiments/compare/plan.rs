@@ -27,6 +27,13 @@ pub enum ComparedMode {
     Eventual,
 }
 
+impl ComparedMode {
+    /// Returns whether decisions depend on the gossip between nodes, and thus on partitions and loss.
+    pub(crate) fn uses_gossip(self) -> bool {
+        !matches!(self, Self::Mode(SyncMode::Local) | Self::Redis)
+    }
+}
+
 /// The distribution of requests across nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

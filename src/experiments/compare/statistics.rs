@@ -128,6 +128,7 @@ mod tests {
     fn request_record(window: u64, client: u32, outcome: RequestOutcome) -> RequestRecord {
         RequestRecord {
             sent_at: Duration::ZERO,
+            ended_at: Duration::ZERO,
             node_index: 0,
             client_index: client,
             window_start: UnixMillis(window),

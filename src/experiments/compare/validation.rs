@@ -56,8 +56,6 @@ pub(super) fn select_modes(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMo
 pub(super) fn ineffective_flag_warnings(args: &CompareArgs) -> impl Iterator<Item = &'static str> {
     let has_loss = fault::loss_rate(&args.faults) > 0.0;
     let has_network_fault = has_loss || !fault::partition_intervals(&args.faults).is_empty();
-    let ignores_gossip =
-        |mode: &ComparedMode| matches!(mode, ComparedMode::Mode(SyncMode::Local) | ComparedMode::Redis);
     let warnings = [
         (
             !args.targets.is_empty() && args.admin.is_none() && args.modes != DEFAULT_MODES,
@@ -68,7 +66,7 @@ pub(super) fn ineffective_flag_warnings(args: &CompareArgs) -> impl Iterator<Ite
             "warning: --seed has no effect, because only `--pattern zipf` and `--fault loss` are random",
         ),
         (
-            has_network_fault && args.modes.iter().all(ignores_gossip),
+            has_network_fault && !args.modes.iter().any(|mode| mode.uses_gossip()),
             "warning: partitions and loss affect only gossip between nodes, which the modes `local` and `redis` do not rely on",
         ),
     ];

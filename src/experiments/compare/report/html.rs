@@ -35,11 +35,12 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
                 p {
-                    "The limit is " (comparison.limit) " per client. "
+                    "The results are compared with a limit of " (comparison.limit) " per client. "
                     "Each mode received the same " (first.tally.offered) " requests. "
                     "Requests count as admitted if " (criterion)
                     ". A ratio of 1 matches a single exact limiter."
                 }
+                ul { @for sentence in &comparison.conclusion { li { (sentence) } } }
                 (render_result_table(comparison))
                 @for (title, explanation, figures) in &sections {
                     section {
@@ -202,35 +203,16 @@ fn distribution_figure(title: &str, lines: &[ChartLine]) -> anyhow::Result<(Mark
 mod tests {
     use super::*;
     use crate::compare::args::CompareArgs;
-    use crate::compare::measurement::ChartData;
     use crate::compare::plan::ComparedMode;
-    use crate::compare::statistics::AdmissionStats;
 
     /// Returns the page for a run with `flags` whose upstream received `upstream_received` requests.
     fn render_test_page(flags: &[&str], upstream_received: Option<u64>) -> String {
         let args = CompareArgs::from_flags(flags);
         let run = ModeResult {
-            mode: ComparedMode::AsItIs,
-            pattern: args.pattern,
-            nodes: 3,
-            limit: 100,
-            window_s: Some(10.0),
-            windows: 1,
-            clients: 1,
-            tally: AdmissionStats::default(),
             upstream_received,
-            upstream_peak: None,
-            unanswered: 0,
-            latency_ms: None,
-            limited_ms: None,
-            unlimited_ms: None,
-            gossip_bytes_per_second: None,
-            gossip_datagrams_per_second: None,
-            convergence_ms: None,
-            faults: Vec::new(),
-            details: ChartData::default(),
+            ..ModeResult::without_requests(ComparedMode::AsItIs)
         };
-        render_page(&Comparison::new(&args, vec![run])).unwrap()
+        render_page(&Comparison::new(&args, vec![run], None)).unwrap()
     }
 
     #[test]

@@ -4,6 +4,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 use weir_core::WindowLimit;
 
+use super::conclusion::conclusion;
 use crate::args::format_duration_argument;
 use crate::compare::args::CompareArgs;
 use crate::compare::fault::Fault;
@@ -19,6 +20,8 @@ pub(crate) struct Comparison {
     pub(crate) version: &'static str,
     /// One result per mode, in the order of `--modes`.
     pub(crate) runs: Vec<ModeResult>,
+    /// The result in words, and any reason not to rely on it.
+    pub(crate) conclusion: Vec<String>,
     /// How long each run lasted, in seconds.
     pub(crate) duration_s: f64,
     /// The injected faults, for the charts. In JSON they appear only in `command`.
@@ -30,12 +33,15 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Creates the comparison from the flags and the results of their runs.
-    pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>) -> Self {
+    /// Creates the comparison from the flags and the results of their runs. `limit_warning` says why the limit is only assumed.
+    pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>, limit_warning: Option<String>) -> Self {
+        let mut conclusion = conclusion(&runs, &args.faults);
+        conclusion.extend(limit_warning);
         Self {
             command: reproducing_command_line(args),
             version: env!("CARGO_PKG_VERSION"),
             runs,
+            conclusion,
             duration_s: args.duration.as_secs_f64(),
             faults: args.faults.clone(),
             limit: args.limit,
