@@ -10,6 +10,7 @@ use std::time::Duration;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
+use weir_core::SyncMode;
 
 use crate::compare::fault::{self, Fault};
 use crate::compare::load_generator::RequestOutcome;
@@ -21,10 +22,6 @@ use crate::compare::statistics::millis;
 const CHART_SIZE: (u32, u32) = (460, 280);
 /// The number of segments in a time series or distribution curve.
 const CURVE_STEPS: u32 = 250;
-/// The number of series colours that the page defines. Further nodes reuse them, mixed with the foreground colour, so that
-/// every node has a distinct one.
-const HUE_COUNT: usize = 7;
-const SHADE_PERCENTS: [u8; 3] = [100, 60, 30];
 
 const FOREGROUND: RGBColor = RGBColor(1, 0, 0);
 const GRID_COLOUR: RGBColor = RGBColor(1, 0, 1);
@@ -33,26 +30,42 @@ const FAULT_COLOUR: RGBColor = RGBColor(1, 0, 3);
 /// The background colour. All other colours contrast with it, so it also separates adjacent areas.
 const BACKGROUND: RGBColor = RGBColor(1, 0, 4);
 
-/// Returns the placeholder colour of the node or mode at `index`.
-fn series_colour(index: usize) -> RGBColor {
-    let slot = index % (HUE_COUNT * SHADE_PERCENTS.len());
-    RGBColor(2, 0, u8::try_from(slot).expect("a small number"))
+/// The modes that have a colour, whose CSS variable has the mode's name.
+const COLOURED_MODES: [ComparedMode; 5] = [
+    ComparedMode::Mode(SyncMode::Local),
+    ComparedMode::Mode(SyncMode::Gossip),
+    ComparedMode::Mode(SyncMode::Bounded),
+    ComparedMode::Eventual,
+    ComparedMode::Redis,
+];
+
+/// Returns the placeholder colour of the node at `index`.
+fn node_colour(index: usize) -> RGBColor {
+    let [.., high, low] = index.to_be_bytes();
+    RGBColor(2, high, low)
 }
 
-/// Returns the CSS colour of the node or mode at `index`.
-pub(crate) fn css_colour(index: usize) -> String {
-    let hue = index % HUE_COUNT;
-    let shade = SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()];
-    match shade {
-        // Browsers from before 2023 do not mix colours.
-        100 => format!("var(--series-{hue})"),
-        _ => format!("color-mix(in srgb, var(--series-{hue}) {shade}%, var(--ink))"),
-    }
+/// Returns the CSS colour of the node at `index`, on a scale from the first of `node_count` nodes to the last.
+pub(crate) fn node_css_colour(index: usize, node_count: usize) -> String {
+    let percent = 100 * index / node_count.saturating_sub(1).max(1);
+    format!("color-mix(in srgb, var(--last-node) {percent}%, var(--first-node))")
 }
 
-/// Returns the CSS rules that map the placeholder colours to the page's variables: `--ink`, `--grid`, `--limit`, `--fault`,
-/// `--paper`, and `--series-0` to `--series-6`.
-pub(crate) fn chart_colour_css() -> String {
+/// Returns the placeholder colour of `mode`, or of a baseline.
+fn mode_colour(mode: Option<ComparedMode>) -> RGBColor {
+    let found = (0..)
+        .zip(COLOURED_MODES)
+        .find(|(_, coloured)| Some(*coloured) == mode);
+    found.map_or(FOREGROUND, |(index, _)| RGBColor(3, 0, index))
+}
+
+/// Returns the CSS colour of `mode`, or of a baseline.
+pub(crate) fn mode_css_colour(mode: Option<ComparedMode>) -> String {
+    mode.map_or_else(|| "var(--ink)".to_owned(), |mode| format!("var(--{mode})"))
+}
+
+/// Returns the CSS rules that map the placeholder colours to the variables of `page.css`.
+pub(crate) fn chart_colour_css(node_count: usize) -> String {
     let named = [
         (FOREGROUND, "ink"),
         (GRID_COLOUR, "grid"),
@@ -61,10 +74,10 @@ pub(crate) fn chart_colour_css() -> String {
         (BACKGROUND, "paper"),
     ];
     let named = named.map(|(colour, name)| (colour, format!("var(--{name})")));
-    let numbered =
-        (0..HUE_COUNT * SHADE_PERCENTS.len()).map(|index| (series_colour(index), css_colour(index)));
+    let modes = COLOURED_MODES.map(|mode| (mode_colour(Some(mode)), mode_css_colour(Some(mode))));
+    let nodes = (0..node_count).map(|index| (node_colour(index), node_css_colour(index, node_count)));
     let mut css = String::new();
-    for (RGBColor(red, green, blue), value) in named.into_iter().chain(numbered) {
+    for (RGBColor(red, green, blue), value) in named.into_iter().chain(modes).chain(nodes) {
         for property in ["fill", "stroke"] {
             let colour = format!("#{red:02X}{green:02X}{blue:02X}");
             let _ = writeln!(css, "svg [{property}=\"{colour}\"] {{ {property}: {value}; }}");
@@ -75,10 +88,8 @@ pub(crate) fn chart_colour_css() -> String {
 
 /// One line in a chart.
 pub(crate) struct ChartLine {
-    /// The label in the legend.
-    pub(crate) name: String,
-    /// The index of the line's colour, or `None` for a baseline.
-    pub(crate) colour_index: Option<usize>,
+    /// The measured mode, or `None` for the baseline without a limit.
+    pub(crate) mode: Option<ComparedMode>,
     /// The (x, y) points, sorted by x.
     pub(crate) points: Vec<(f64, f64)>,
 }
@@ -109,7 +120,7 @@ pub(crate) fn draw_admitted_requests(
         // Draws the highest sum first, so that each lower area is painted over the previous one.
         let curves = stacked_admitted_curves(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
-            let area = AreaSeries::new(points.iter().copied(), 0.0, series_colour(node).filled());
+            let area = AreaSeries::new(points.iter().copied(), 0.0, node_colour(node).filled());
             chart.draw_series(area.border_style(BACKGROUND.stroke_width(1)))?;
         }
         let limit = run.total_limit() as f64;
@@ -253,8 +264,8 @@ fn draw_lines<X: Ranged<ValueType = f64>>(
     lines: &[ChartLine],
 ) -> anyhow::Result<()> {
     for line in lines {
-        let colour = line.colour_index.map_or(FOREGROUND, series_colour);
-        let width = if line.colour_index.is_some() { 2 } else { 1 };
+        let colour = mode_colour(line.mode);
+        let width = if line.mode.is_some() { 2 } else { 1 };
         let points = line.points.iter().copied();
         chart.draw_series(LineSeries::new(points, colour.stroke_width(width)))?;
     }
@@ -294,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn areas_stand_out_against_the_paper_between_them_and_each_node_has_a_colour_of_its_own() {
+    fn colours_stand_out_against_the_paper_and_each_has_one_meaning() {
         let blocks = include_str!("page.css").split(":root").skip(1);
         let palettes: Vec<BTreeMap<_, _>> = blocks
             .map(|block| {
@@ -308,14 +319,15 @@ mod tests {
         for palette in palettes {
             let paper = palette["paper"];
             let contrast = |other: f64| (paper.max(other) + 0.05) / (paper.min(other) + 0.05);
-            for hue in 0..HUE_COUNT {
-                let name = format!("series-{hue}");
-                assert!(contrast(palette[name.as_str()]) >= 3.0, "{name}");
+            let modes = COLOURED_MODES.map(|mode| mode.to_string());
+            let names = ["first-node", "last-node", "limit", "fault", "ink"];
+            for name in modes.iter().map(String::as_str).chain(names) {
+                assert!(contrast(palette[name]) >= 3.0, "{name}");
             }
-            // The foreground has high contrast, so mixing a series colour with it only increases that colour's contrast.
-            assert!(contrast(palette["ink"]) > 10.0);
+            let distinct: BTreeSet<_> = palette.values().map(|luminance| luminance.to_bits()).collect();
+            assert_eq!(distinct.len(), palette.len());
         }
-        let nodes: BTreeSet<_> = (0..20).map(css_colour).collect();
+        let nodes: BTreeSet<_> = (0..20).map(|index| node_css_colour(index, 20)).collect();
         assert_eq!(nodes.len(), 20);
     }
 }

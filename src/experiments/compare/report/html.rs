@@ -30,7 +30,7 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Weir: sync mode comparison" }
-                style { (PreEscaped(STYLE)) (PreEscaped(charts::chart_colour_css())) }
+                style { (PreEscaped(STYLE)) (PreEscaped(charts::chart_colour_css(first.nodes))) }
             }
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
@@ -89,23 +89,19 @@ fn render_result_table(comparison: &Comparison) -> Markup {
     }
 }
 
-/// Renders a legend that shows each name with its colour.
-fn render_legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
-    html! {
-        @for (colour, name) in names {
-            span.key {
-                @match colour {
-                    Some(index) => i style={ "background: " (charts::css_colour(index)) } {},
-                    None => i style="background: var(--ink)" {},
-                }
-                (name)
-            }
-        }
-    }
+/// Renders one entry of a legend.
+fn render_key(name: &str, css_colour: &str) -> Markup {
+    html! { span.key { i style={ "background: " (css_colour) } {} (name) } }
 }
 
 fn caption(title: &str, lines: &[ChartLine]) -> Markup {
-    html! { (title) ". " (render_legend(lines.iter().map(|line| (line.colour_index, line.name.as_str())))) }
+    html! {
+        (title) ". "
+        @for line in lines {
+            @let name = line.mode.map_or_else(|| "no limit".to_owned(), |mode| mode.to_string());
+            (render_key(&name, &charts::mode_css_colour(line.mode)))
+        }
+    }
 }
 
 /// A heading, an explanation, and figures as (caption, SVG) pairs.
@@ -120,9 +116,7 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         let svg = charts::draw_admitted_requests(run, &comparison.faults, duration, top)?;
         admitted.push((html! { (run.mode) ": " (run.tally.admitted) " admitted, ratio " (format!("{:.3}", run.tally.ratio)) }, svg));
     }
-    let names: Vec<_> = (1..=runs[0].nodes).map(|node| format!("node {node}")).collect();
-    let numbered = names.iter().enumerate();
-    let nodes = numbered.map(|(index, name)| (Some(index), name.as_str()));
+    let node_count = runs[0].nodes;
     let loss = fault::loss_rate(&comparison.faults);
     let shading = |run: &ModeResult| charts::fault_intervals(run.mode, &comparison.faults, duration);
     let is_shaded = runs.iter().any(|run| !shading(run).is_empty());
@@ -135,14 +129,14 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         @if loss > 0.0 {
             ((loss * 1e5).round() / 1e3) "% of the datagrams between nodes were dropped throughout the run. "
         }
-        (render_legend(nodes))
+        @for index in 0..node_count {
+            (render_key(&format!("node {}", index + 1), &charts::node_css_colour(index, node_count)))
+        }
     };
     let mut sections = vec![("Admitted requests over time", explanation, admitted)];
     let lines = |points: &dyn Fn(&ModeResult) -> Vec<(f64, f64)>| -> Vec<ChartLine> {
-        let all = runs.iter().enumerate();
-        let all = all.map(|(index, run)| ChartLine {
-            name: run.mode.to_string(),
-            colour_index: Some(index),
+        let all = runs.iter().map(|run| ChartLine {
+            mode: Some(run.mode),
             points: points(run),
         });
         all.filter(|line| line.points.len() > 1).collect()
@@ -154,8 +148,7 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         let mut unlimited: Vec<_> = all.copied().collect();
         unlimited.sort_unstable();
         latencies.push(ChartLine {
-            name: "no limit".to_owned(),
-            colour_index: None,
+            mode: None,
             points: charts::cumulative_distribution(&unlimited),
         });
         costs.push(distribution_figure("Response latency", &latencies)?);
