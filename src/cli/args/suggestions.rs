@@ -1,4 +1,4 @@
-//! Adds tips to the errors for rejected command lines, where clap has none.
+//! Adds tips to the errors for rejected command lines, where clap has none or a misleading one.
 
 use std::ffi::OsString;
 
@@ -20,6 +20,7 @@ impl Cli {
             .and_then(|matches| Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
         parsed.map_err(|mut error| {
             if let Some(tip) = usage_error_tip(args, &error) {
+                error.remove(ContextKind::SuggestedArg);
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
@@ -49,6 +50,11 @@ fn usage_error_tip(args: &[OsString], error: &Error) -> Option<String> {
 
 fn suggest_flag(word: &str) -> Option<String> {
     Some(match word {
+        "--peers" | "--peer" | "--join" => {
+            "to name the peers, use `--seed HOST:PORT,HOST:PORT`, or `--dns NAME:PORT` for a headless Service"
+                .to_owned()
+        }
+        "--mode" => "to set the sync mode, use `--sync-mode local`, `gossip` or `bounded`".to_owned(),
         flag if flag.starts_with('-') => return None,
         "true" | "false" => format!("a boolean flag takes its value after `=`, as in `--log-json={word}`"),
         url if url.contains("://") => format!("to set the upstream, use `--upstream {url}`"),
@@ -78,10 +84,14 @@ mod tests {
             ("weir run http://h:1", "`--upstream http://h:1`"),
             ("weir run --limit 5/minute 9/hour", "`--limit 9/hour`"),
             ("weir run --debug-headers false", "after `=`"),
+            ("weir run --peers a:7946,b:7946", "`--seed HOST:PORT"),
+            ("weir run --peers=a:7946", "`--dns NAME:PORT`"),
+            ("weir run --mode local", "`--sync-mode local`"),
             ("weir run --confg w.yaml", "a similar argument exists: '--config'"),
         ] {
             assert!(refusal(line).contains(tip), "{}", refusal(line));
         }
+        assert!(!refusal("weir run --mode local").contains("similar"));
         assert!(!refusal("weir status weir.yaml").contains("--config"));
     }
 }
