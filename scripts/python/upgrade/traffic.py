@@ -26,12 +26,7 @@ EXAMPLES = """burst by-route consumers count-by denied exemptions hits login min
 SUFFIXES = """/ /42 ?page=2&q=a%20b /report%202026.pdf /caf%C3%A9 /user@example.com /user%40example.com /a,b /c++
     /jobs:cancel /2026-06-15T12%3A00%3A00Z /group%2Fproject ;jsessionid=A1 /Items(1)/$count /~ann/.profile /100%25"""
 # The requests whose result was wrong in the release: the example, a pattern for the request, and the reason.
-CORRECTIONS: list[tuple[str, str, str]] = [
-    ("count-by", r"\w+ /(devices|reports);jsessionid=A1", "got 400 instead of the limits of both readings"),
-    ("one-of", r"\w+ /search;jsessionid=A1", "got 400 instead of the limits of both readings"),
-    ("plans", r"\w+ /(api|app|builds|login|v1/chat/completions);jsessionid=A1", "got 400 instead of 401"),
-    ("paths", r"\w+ /app/user(@|%40)example\.com", "each spelling had its own counter"),
-]
+CORRECTIONS: list[tuple[str, str, str]] = []
 
 BILLING = """
 rules:

@@ -11,6 +11,8 @@ use cluster_tests::{Cluster, Node, binary};
 const SNAPSHOT_WRITTEN_AT_MS: u64 = 1_798_548_120_933;
 /// When node `a` of a three-node cluster was killed and left `v0.5.0`. Its ban by an operator is only in `.changes`.
 const V0_5_0_WRITTEN_AT_MS: u64 = 1_796_083_216_778;
+/// When node `a` of a three-node cluster was stopped and wrote `v0.6.0`.
+const V0_6_0_WRITTEN_AT_MS: u64 = 1_796_083_217_955;
 
 /// Returns the number of requests that `node` admits before the first denial.
 async fn count_admitted_until_denied(node: &Node, route: &str, client: &str) -> u32 {
@@ -64,6 +66,12 @@ async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
 async fn the_current_and_the_previous_report_of_0_5_0_open_whole() {
     cluster_tests::require!(FakeTime);
     assert_reports_open_whole("v0.5.0", V0_5_0_WRITTEN_AT_MS).await;
+}
+
+#[tokio::test]
+async fn the_current_and_the_previous_report_of_0_6_0_open_whole() {
+    cluster_tests::require!(FakeTime);
+    assert_reports_open_whole("v0.6.0", V0_6_0_WRITTEN_AT_MS).await;
 }
 
 /// Sends one request of each of `clients` to a node with the snapshot `name`. Returns the sorted report rows of those clients.
@@ -152,7 +160,7 @@ async fn assert_reports_open_whole(name: &str, written_at: u64) {
             assert_eq!(
                 output.status.code(),
                 Some(3),
-                "0.4.0 did not record its gaps, and 0.5.0 has one in each window"
+                "0.4.0 did not record its gaps, and the later snapshots have one in each window"
             );
         }
         node.terminate();
@@ -174,6 +182,32 @@ async fn a_snapshot_of_0_5_0_restores_counts_buckets_bans_runtime_limits_usage_a
     let warnings = assert_state_is_restored("v0.5.0", V0_5_0_WRITTEN_AT_MS).await;
     // Only the history has the time at which node `a` was last known to run. Its gap starts 15 s earlier.
     assert!(warnings.contains("2026-12-01T00:00:00.592Z"), "{warnings}");
+}
+
+#[tokio::test]
+async fn a_snapshot_of_0_6_0_restores_counts_labeled_buckets_bans_runtime_limits_and_usage() {
+    cluster_tests::require!(FakeTime);
+    assert_state_is_restored("v0.6.0", V0_6_0_WRITTEN_AT_MS).await;
+}
+
+/// Each of three nodes counted one call with the name `export`, the key `ann` and the limit `100/5h`.
+#[tokio::test]
+async fn a_snapshot_of_0_6_0_restores_the_name_period_and_count_of_a_limit_in_the_call() {
+    cluster_tests::require!(FakeTime);
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let released = released_snapshot_dir("v0.6.0");
+    let cluster = start_from_released_snapshot(&released, folder.path(), V0_6_0_WRITTEN_AT_MS).await;
+    let client = cluster.nodes[0]
+        .fetch_admin_json("/v1/clients?name=ann")
+        .await
+        .expect("an answer");
+    let windows = client["windows"].as_array().expect("a list");
+    assert!(
+        windows
+            .iter()
+            .any(|window| window["rule"] == "export" && window["period"] == "5h" && window["total"] == 3),
+        "{client}"
+    );
 }
 
 /// Returns the warnings of the usage report.
