@@ -20,7 +20,10 @@ impl Cli {
             .and_then(|matches| Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
         parsed.map_err(|mut error| {
             if let Some(tip) = usage_error_tip(args, &error) {
-                error.remove(ContextKind::SuggestedArg);
+                // Clap's guess at a similar flag also appears in its usage line.
+                if error.remove(ContextKind::SuggestedArg).is_some() {
+                    error.remove(ContextKind::Usage);
+                }
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
@@ -91,7 +94,7 @@ mod tests {
         ] {
             assert!(refusal(line).contains(tip), "{}", refusal(line));
         }
-        assert!(!refusal("weir run --mode local").contains("similar"));
+        assert!(!refusal("weir run --mode local").contains("--node-id"));
         assert!(!refusal("weir status weir.yaml").contains("--config"));
     }
 }

@@ -1,5 +1,6 @@
 //! Says in words what each mode admitted, and what the traffic or a fault could not show. Does no I/O.
 
+use std::fmt::Write as _;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::compare::load_generator::{RequestOutcome, RequestRecord};
 use crate::compare::measurement::ModeResult;
 use crate::compare::plan::ComparedMode;
 
-/// Returns one sentence for each of `runs`, followed by the reasons why the modes may look more alike than they are.
+/// Returns a line for each of `runs`, followed by the reasons why the modes may look more alike than they are.
 pub(super) fn conclusion(runs: &[ModeResult], faults: &[Fault]) -> Vec<String> {
     let mut sentences = Vec::from_iter(runs.iter().map(describe_run));
     if runs
@@ -31,22 +32,18 @@ fn describe_run(run: &ModeResult) -> String {
         mode => format!("In {mode} mode, the cluster"),
     };
     let tally = &run.tally;
-    let allowed = tally.exact_limiter_admitted();
     let result = match (tally.over_admission, tally.under_admission) {
         (0, 0) => "exactly what the limit allows".to_owned(),
         (over, 0) => format!("{over} more than the limit allows"),
         (0, under) => format!("{under} fewer than the limit allows"),
         (over, under) => format!("of which {over} were over the limit, and denied {under} within it"),
     };
-    let ratio = if tally.admitted == allowed {
-        String::new()
-    } else {
-        format!(" ({:.2} times as many)", tally.ratio)
-    };
-    format!(
-        "{subject} admitted {} of {} requests, {result}{ratio}.",
-        tally.admitted, tally.offered
-    )
+    let (admitted, offered, worst) = (tally.admitted, tally.offered, tally.worst_window_ratio);
+    let mut sentence = format!("{subject} admitted {admitted} of {offered} requests, {result}.");
+    if tally.over_admission > 0 {
+        let _ = write!(sentence, " At worst, a client got {worst:.2} times its limit.");
+    }
+    sentence
 }
 
 fn is_served_by_one_node(run: &ModeResult) -> bool {
@@ -161,9 +158,9 @@ mod tests {
         assert_eq!(
             conclusion(&runs, &[]),
             [
-                "In local mode, the cluster admitted 8 of 10 requests, 4 more than the limit allows (2.00 times as many).",
+                "In local mode, the cluster admitted 8 of 10 requests, 4 more than the limit allows. At worst, a client got 2.00 times its limit.",
                 "In gossip mode, the cluster admitted 4 of 10 requests, exactly what the limit allows.",
-                "In bounded mode, the cluster admitted 3 of 10 requests, 1 fewer than the limit allows (0.75 times as many).",
+                "In bounded mode, the cluster admitted 3 of 10 requests, 1 fewer than the limit allows.",
             ]
         );
     }
@@ -172,7 +169,7 @@ mod tests {
     fn an_excess_and_a_shortfall_do_not_cancel_out() {
         let mut run = run("gossip", "++++------");
         (run.tally.over_admission, run.tally.under_admission) = (2, 2);
-        assert!(describe_run(&run).ends_with("of which 2 were over the limit, and denied 2 within it."));
+        assert!(describe_run(&run).contains("of which 2 were over the limit, and denied 2 within it."));
     }
 
     #[test]
