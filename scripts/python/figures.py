@@ -22,6 +22,8 @@ TRAFFIC = {
     "skewed": ["--pattern", "zipf"],
     "partition": ["--pattern", "even", "--fault", "partition:9s..19s"],
 }
+# The command of the README.
+README = ["--limit", "100/2s", "--duration", "4s", "--fault", "partition:2s..4s"]
 
 # Of the panels that stand side by side, and of the words above each.
 WIDTH, HEIGHT, CAPTION = 460, 280, 30
@@ -33,7 +35,7 @@ def compare(weir: str, flags: list[str]) -> tuple[Run, str]:
     """The result, and the page with its pictures."""
     with tempfile.TemporaryDirectory() as directory:
         page = Path(directory) / "page.html"
-        command = [weir, "compare", *COMMON, *flags, "--json", "--report", str(page)]
+        command = [weir, "compare", *flags, "--json", "--report", str(page)]
         print(" ".join(command[1:-2]), file=sys.stderr)
         found = subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=600)
         return json.loads(found.stdout), page.read_text()
@@ -54,10 +56,10 @@ def legend(nodes: int, has_fault: bool) -> str:
 
 
 def picture(page: str, runs: list[Run], has_fault: bool) -> str:
-    """What the modes admitted over time, side by side, in colours that follow the reader's."""
+    """What the modes admitted over time, side by side, in the report's light colors."""
     style = page.split("<style>", 1)[1].split("</style>", 1)[0]
     panels = re.findall(r"<svg role=\"img\".*?</svg>", page, re.DOTALL)[: len(runs)]
-    parts = []
+    parts = ['<rect width="100%" height="100%" fill="#010004"/>']
     for place, (panel, run) in enumerate(zip(panels, runs, strict=True)):
         x = place * WIDTH
         words = f"{run['mode']}: {run['admitted']} admitted, {run['ratio']:.2f} times the limit"
@@ -65,7 +67,7 @@ def picture(page: str, runs: list[Run], has_fault: bool) -> str:
         at = f'<svg x="{x}" y="{CAPTION}" width="{WIDTH}" height="{HEIGHT}"'
         parts.append(re.sub(r"^<svg", at, panel))
     parts.append(legend(runs[0]["nodes"], has_fault))
-    variables = "".join(re.findall(r"^:root \{.*?^\}|^@media \(prefers.*?^\}", style, re.DOTALL | re.MULTILINE))
+    variables = "".join(re.findall(r"^:root \{.*?^\}", style, re.DOTALL | re.MULTILINE))
     colours = "\n".join(re.findall(r"^svg \[.*$", style, re.MULTILINE))
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH * len(runs)} {CAPTION + HEIGHT + LEGEND}" '
@@ -90,8 +92,10 @@ def main() -> None:
     """Every kind of traffic in turn; each is written down as soon as it is known."""
     (weir,) = sys.argv[1:]
     PICTURES.mkdir(exist_ok=True)
+    result, page = compare(weir, README)
+    (PICTURES / "compare.svg").write_text(picture(page, result["runs"], has_fault=True))
     for name, flags in TRAFFIC.items():
-        result, page = compare(weir, flags)
+        result, page = compare(weir, [*COMMON, *flags])
         runs = result["runs"]
         (PICTURES / f"{name}.svg").write_text(picture(page, runs, "--fault" in flags))
         figures = f"![Admitted requests per mode](../figures/{name}.svg)\n\n{table(runs)}\n    {result['command']}"

@@ -31,7 +31,6 @@ ELSEWHERE = {
     r"^docs/keep-your-proxy.md (caddyfile|haproxy|lua|nginx|python|yaml\n# traefik)": "scripts/conformance proxies",
     r"^docs/embedding.md diff": "src/embed/tests/embed/tower_governor_port.rs",
     r"^docs/embedding.md rust": "src/embed/tests/embed/guide.rs",
-    r"^README.md http": "the expected output of the README's commands",
 }
 # The `weir` commands in these blocks are still parsed.
 NOT_RUN = {
@@ -39,22 +38,28 @@ NOT_RUN = {
     r"\b(apt-get|systemctl|journalctl) |/etc/bash_completion|scripts/faults": "needs root or systemd",
     r"\benvoy --|--redis |^docs/llm.md python": "needs another product",
     r"\bcargo |scripts/demo": "needs a Rust build",
-    r"\bweir (demo|compare)\b": "takes too long; cluster-tests runs both commands",
+    r"^docs/(?s:.*)\bweir (demo|compare)\b": "takes too long; the README and cluster-tests run both commands",
     r"\bweir roster forget|--window previous": "needs a lost node, or a month of history",
     r"^\S+ text\n": "a formula or a message",
 }
 # Searched in "PAGE PROBLEM".
 EXPECTED_WARNINGS = {
     r" not validated: ": "the reader supplies the secrets",
-    r"^(README|docs/limits).md the quota .* resets when all nodes restart": "both pages explain snapshots later",
+    r"^docs/limits.md the quota .* resets when all nodes restart": "the page explains snapshots later",
     r"^docs/(from-ingress-nginx|tenants).md .*`kubernetes.enabled`": "the manifests set it",
     r"^docs/limits.md has no effect, because there are no rules": "an excerpt",
     r"^docs/authentication.md every JWT is rejected": "an earlier block has the issuer",
     r"^docs/routing.md route `to-https` requires HTTPS": "docs/tls.md has the listener",
 }
-# Output that a page gives in prose or in another block, as a pattern, and commands that it asks the reader to repeat.
-OUTPUT_IN_PROSE = {"docs/installation.md": r"(?m)(^200\n){5}429\n"}
-REPETITIONS = {"README.md": 6}
+# The README gives the result of `weir compare` in prose, and as a chart.
+README_OUTPUT = r"(?s)In local mode, the cluster admitted .*In gossip mode, .*In bounded mode, "
+README_WAIT = f"""\
+for n in $(seq $nodes); do
+    until [ "$(curl -fs {LOOPBACK}:800$n/v1/peers | jq '.self.ready and (.peers | length) == '$((nodes - 1)))" = true ]
+    do kill -0 $!; sleep 0.1; done
+done
+while [ $(($(date +%s) % 60)) -ge 50 ]; do sleep 0.1; done
+"""
 
 # The `weir.yaml` of pages that have none. Excerpts get the sections that they lack from `CONTEXT`.
 DEFAULT_CONFIG = """\
@@ -75,10 +80,10 @@ CONTEXT = {
     "all_routes": "{auth: on}",
     "consumers": "[{name: intern, groups: [staff, interns], keys: 'sha256:" + "0" * 64 + "'}]",
 }
-VARIABLE = re.compile(r'(?<="reset":)\d+|(?<=retry-after: )\d+|(?<="request_id":")[^"]+|^(sha256:)?\w{32,}$', re.M)
+VARIABLE = re.compile(r'(?<="reset":)\d+|^(sha256:)?\w{32,}$', re.M)
 BLOCK = re.compile(r"^( *)```(\w*)\n((?s:.*?))^\1```$|(?<=\n\n)((?: {4}.*\n)+)", re.MULTILINE)
 COMMAND = re.compile(r"(?:^|[ (/])weir +((?:[a-z]|--)(?:'[^']*'|\$\(\(.*?\)\)|[^\n|&;>#)])*)", re.MULTILINE)
-PORTS = (8000, 8001, 8010, 8011, 8020, 8021, 8081, 9000, 9100, 9101)
+PORTS = (8000, 8001, 8002, 8003, 8081, 8101, 8102, 8103, 9000, 9100, 9101)
 
 
 @dataclass(frozen=True)
@@ -162,13 +167,14 @@ def static_failures(block: Block) -> list[object]:
     return yaml_failures(block.page, block.text) if block.language == "yaml" else ["no test covers this block"]
 
 
-def script(page: str, shell: list[Block]) -> str:
+def script(shell: list[Block]) -> str:
     """The commands of a page, with a node if it starts none, and with the pauses that a reader makes."""
     text = "".join(
         block.text if block.language == "sh" else "".join(re.findall(r"(?m)^\$ (.*\n)", block.text)) for block in shell
     )
-    text = text.replace("target/debug/weir", "weir").replace("localhost", LOOPBACK)
-    text = re.sub(r"(?m)^curl .*\n", lambda line: line[0] * REPETITIONS.get(page, 1), text)
+    text = text.replace("localhost", LOOPBACK)
+    # The README's pause becomes a wait for its nodes, and for enough of the minute in which it counts.
+    text = text.replace("sleep 3\n", README_WAIT)
     if "weir run" not in text:
         text = f"weir echo &\nweir run --config weir.yaml &\ncurl -s -o /dev/null {LOOPBACK}:8000\n{text}"
     text = re.sub(r"(?m)^(.*weir run +--config weir.yaml)$", r"\1 &", text)
@@ -188,10 +194,7 @@ def run_page(number: int, page: list[Block]) -> list[object]:
     config = next((one.text for one in page if one.text.startswith("# weir.yaml")), DEFAULT_CONFIG)
     files = {f"docs/examples/{file.name}": file.read_text() for file in root().glob("docs/examples/*.y*ml")}
     addresses = {"WEIR_LISTEN": f"{host}:8000", "WEIR_ADMIN": f"{host}:8001", "WEIR_GOSSIP": f"{host}:7946"}
-    commands = script(name, shell).replace(LOOPBACK, host)
-    # These pages show a limit per minute, which must not reset meanwhile.
-    while name in OUTPUT_IN_PROSE | REPETITIONS and time.time() % 60 > 50:
-        time.sleep(0.1)
+    commands = script(shell).replace(LOOPBACK, host)
     with tempfile.TemporaryDirectory() as directory:
         work = Path(directory)
         (work / "docs/examples").mkdir(parents=True)
@@ -203,7 +206,7 @@ def run_page(number: int, page: list[Block]) -> list[object]:
         environment = {"PATH": f"{work}:{os.environ['PATH']}", "TMPDIR": directory, "WEIR_DRAIN_DELAY": "0s"}
         with (work / "stdout").open("w") as stdout, (work / "stderr").open("w") as stderr:
             child = subprocess.Popen(
-                ["timeout", "60", "bash", "-ec", commands],
+                ["timeout", "180", "bash", "-ec", commands],
                 cwd=work,
                 env=environment | addresses,
                 stdout=stdout,
@@ -216,11 +219,9 @@ def run_page(number: int, page: list[Block]) -> list[object]:
                 with suppress(ProcessLookupError):
                     os.killpg(child.pid, signal.SIGKILL)
         output, errors = (work / "stdout").read_text(), (work / "stderr").read_text()
-    shown = [line for one in page if one in shell or one.language == "http" for line in shown_output(one)]
-    # The README shows the last response.
-    last = VARIABLE.sub("*", output[max(output.rfind("HTTP/1.1 "), 0) :])
-    missing = [line for line in shown if VARIABLE.sub("*", line) not in last]
-    if status or missing or not re.search(OUTPUT_IN_PROSE.get(name, ""), output):
+    shown = [line for one in shell for line in shown_output(one)]
+    missing = [line for line in shown if VARIABLE.sub("*", line) not in VARIABLE.sub("*", output)]
+    if status or missing or (name == "README.md" and not re.search(README_OUTPUT, output)):
         return [f"{name}: exit code {status}, missing output {missing}\n{commands}\n{output}\n{errors}"]
     return []
 
@@ -237,10 +238,12 @@ def main() -> None:
     recipes.await_new_day()
     with ThreadPoolExecutor(6) as pool:
         recipes_pass = pool.submit(recipes.run)
-        runs = [pool.submit(run_page, number, page) for number, page in enumerate(pages)]
+        runs = [pool.submit(run_page, number, page) for number, page in enumerate(pages[1:], 1)]
         for block, found in zip(every, pool.map(static_failures, every), strict=True):
             failures += [f"{block.page}: {failure}\n{block.text}" for failure in found]
         failures += [failure for run in runs for failure in run.result()]
+    # `weir compare` sends its requests on a schedule, so the README runs alone.
+    failures += run_page(0, pages[0])
     print(*failures, f"manual: {len(every)} blocks, {len(failures)} failures", sep="\n")
     sys.exit(1 if failures or not recipes_pass.result() else 0)
 
