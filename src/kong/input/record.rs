@@ -391,7 +391,7 @@ impl<'a> Record<'a> {
             let known = self.consumed_keys.borrow();
             let mut remedy = did_you_mean(&name, known.iter().copied());
             if remedy.is_empty() {
-                remedy = "remove it, it is not a Kong 3.9 field either".to_owned();
+                remedy = "remove it, it is not a field of Kong 3.15 either".to_owned();
             }
             let problem = format!("unknown field `{}`", sanitize_for_message(&name));
             self.diagnostics.error(&at, problem, remedy);

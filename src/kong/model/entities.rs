@@ -19,6 +19,9 @@ const ADVANCED_TO_BASIC_PLUGINS: [(&str, &str); 2] = [
     ("response-transformer-advanced", "response-transformer"),
 ];
 
+/// The key of WebAssembly filter chains, at the top level and in services and routes.
+const FILTER_CHAINS: &str = "filter_chains";
+
 /// Selects the field of a [`Scope`] for one kind of entity.
 type ScopeFieldAccessor = fn(&mut Scope) -> &mut Option<usize>;
 
@@ -188,9 +191,13 @@ impl<'a> Model<'a> {
         let shared = root.read_record("_plugin_configs").to_defaults();
         let mut add = |record: &Record<'a>, key: &'static str, scope: Scope| {
             let found = record.records(key).into_iter();
-            plugins.extend(found.filter_map(|record| self.read_plugin(&record, scope, &shared)));
+            plugins.extend(found.filter_map(|record| match key {
+                FILTER_CHAINS => self.read_filter_chain(&record, scope),
+                _ => self.read_plugin(&record, scope, &shared),
+            }));
         };
         add(root, "plugins", Scope::default());
+        add(root, FILTER_CHAINS, Scope::default());
         let routes = self.routes.iter().map(|route| &route.entity);
         let owners: [(Vec<&Entity<'a>>, ScopeFieldAccessor); 4] = [
             (self.services.iter().collect(), |scope| &mut scope.service),
@@ -203,6 +210,9 @@ impl<'a> Model<'a> {
                 let mut scope = Scope::default();
                 *field(&mut scope) = Some(position);
                 add(&entity.record, "plugins", scope);
+                if !scope.is_consumer_scoped() {
+                    add(&entity.record, FILTER_CHAINS, scope);
+                }
             }
         }
         // Kong exports the limits of consumer groups under this key.
@@ -225,6 +235,32 @@ impl<'a> Model<'a> {
         self.plugins = plugins;
     }
 
+    /// Returns the scope `parent`, narrowed by the entities that `record` references.
+    fn read_scope(&self, record: &Record<'a>, parent: Scope) -> Scope {
+        let routes = self.routes.iter().map(|route| &route.entity);
+        let resolve = |entities: &[Entity<'a>], key| resolve_entity_index(entities, record, key);
+        Scope {
+            service: parent.service.or(resolve(&self.services, "service")),
+            route: parent.route.or(resolve_entity_index(routes, record, "route")),
+            consumer: parent.consumer.or(resolve(&self.consumers, "consumer")),
+            group: parent.group.or(resolve(&self.groups, "consumer_group")),
+        }
+    }
+
+    /// Reads a chain of WebAssembly filters as an unknown plugin, because it may control access. Returns `None` if no filter runs.
+    fn read_filter_chain(&self, record: &Record<'a>, parent: Scope) -> Option<Plugin<'a>> {
+        let scope = self.read_scope(record, parent);
+        let filters = record.records("filters");
+        let has_filter = filters.iter().any(|filter| filter.read_flag("enabled", true));
+        (has_filter && record.read_flag("enabled", true)).then(|| Plugin {
+            kind: FILTER_CHAINS,
+            location: record.location.clone(),
+            config: record.read_record("config"),
+            scope,
+            is_conditional: false,
+        })
+    }
+
     /// Reads a plugin that is nested in the scope `parent`. Returns `None` if it is disabled or has no name.
     fn read_plugin(&self, record: &Record<'a>, parent: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
@@ -232,14 +268,7 @@ impl<'a> Model<'a> {
             record.diagnostics.error(&record.location, problem, "set `name`");
             return None;
         };
-        let route = self.routes.iter().map(|route| &route.entity);
-        let resolve = |entities: &[Entity<'a>], key| resolve_entity_index(entities, record, key);
-        let scope = Scope {
-            service: parent.service.or(resolve(&self.services, "service")),
-            route: parent.route.or(resolve_entity_index(route, record, "route")),
-            consumer: parent.consumer.or(resolve(&self.consumers, "consumer")),
-            group: parent.group.or(resolve(&self.groups, "consumer_group")),
-        };
+        let scope = self.read_scope(record, parent);
         // In a converted plugin, `partials` holds only Redis settings. The other fields are read below, if they matter.
         record.ignore_fields(&[
             "partials",

@@ -9,7 +9,7 @@ pub(super) const LEGACY_FORMAT_VERSIONS: [&str; 2] = ["1.1", "2.1"];
 
 const FORMAT_VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
 
-/// The fields that Kong 3.9 accepts in each kind of record, whether or not Weir reads them.
+/// The fields that Kong 3.15 and decK accept in each kind of record, whether or not Weir reads them.
 pub(super) const SERVICE_KEYS: [&str; 18] = [
     "ca_certificates",
     "client_certificate",
@@ -54,7 +54,7 @@ pub(super) const ROUTE_KEYS: [&str; 20] = [
     "strip_path",
 ];
 
-pub(super) const UPSTREAM_KEYS: [&str; 18] = [
+pub(super) const UPSTREAM_KEYS: [&str; 20] = [
     "algorithm",
     "client_certificate",
     "hash_fallback",
@@ -71,6 +71,8 @@ pub(super) const UPSTREAM_KEYS: [&str; 18] = [
     "host_header",
     "name",
     "slots",
+    "sticky_sessions_cookie",
+    "sticky_sessions_cookie_path",
     "targets",
     "use_srv_name",
 ];
@@ -92,16 +94,18 @@ pub(super) const CONSUMER_KEYS: [&str; 12] = [
 
 pub(super) const GROUP_KEYS: [&str; 3] = ["consumers", "name", "plugins"];
 
-pub(super) const TARGET_KEYS: [&str; 4] = ["name", "target", "upstream", "weight"];
+pub(super) const TARGET_KEYS: [&str; 5] = ["failover", "name", "target", "upstream", "weight"];
 
-/// The top-level keys that have no equivalent in Weir. Clients that use credentials of these kinds are rejected.
-pub(super) const UNSUPPORTED_TOP_LEVEL_KEYS: [&str; 22] = [
+/// The top-level keys that have no equivalent in Weir. Clients that use credentials of these kinds are rejected, and routes that
+/// use a cloned or custom plugin are closed, as for any unknown plugin.
+pub(super) const UNSUPPORTED_TOP_LEVEL_KEYS: [&str; 23] = [
     "acme_storage",
     "ca_certificates",
     "certificates",
+    "cloned_plugins",
     "custom_entities",
+    "custom_plugins",
     "degraphql_routes",
-    "filter_chains",
     "graphql_ratelimiting_cost_decorations",
     "hmacauth_credentials",
     "key_sets",

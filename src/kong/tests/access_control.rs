@@ -230,3 +230,29 @@ fn basic_auth_is_converted_with_its_unhashed_passwords() {
     );
     assert_eq!(findings.len(), 3, "{findings:?}");
 }
+
+#[test]
+fn filter_chains_and_cloned_or_custom_plugins_close_only_their_routes() {
+    let file = "_format_version: '3.0'
+cloned_plugins: [{name: acl-2, ref: acl, priority: 1}]
+custom_plugins: [{name: mine, schema: 'return {}', handler: 'return {}'}]
+filter_chains: [{route: top-level, filters: [{name: f}]}]
+services:
+- name: s
+  url: 'http://h'
+  routes:
+  - {name: cloned, paths: [/a], plugins: [{name: acl-2, config: {allow: [g]}}]}
+  - {name: custom, paths: [/b], plugins: [{name: mine}]}
+  - {name: nested, paths: [/c], filter_chains: [{name: c, filters: [{name: f, config: x}]}]}
+  - {name: top-level, paths: [/d]}
+  - {name: disabled, paths: [/e], filter_chains: [{enabled: false, filters: [{name: f}]}, {filters: [{name: f, enabled: false}]}]}
+  - {name: plain, paths: [/f]}
+- {name: t, url: 'http://h', filter_chains: [{filters: [{name: f}]}], routes: [{name: inherited, paths: [/g]}]}";
+    let (config, _) = convert_with_findings(file);
+    let open = config.routes.iter().filter(|route| route.upstream().is_some());
+    assert_eq!(
+        Vec::from_iter(open.map(|route| &route.name)),
+        ["disabled", "plain"]
+    );
+    assert_eq!(config.routes.len(), 7);
+}

@@ -76,11 +76,11 @@ upstreams:
       timeout: 1
       concurrency: 10
       healthy: {interval: 5, successes: 2, http_statuses: [200, 302]}
-      unhealthy: {interval: 5, http_failures: 3, tcp_failures: 0, timeouts: 0, http_statuses: [500]}
+      unhealthy: {interval: 5, http_failures: 3, tcp_failures: 3, timeouts: 3, http_statuses: [500]}
     passive:
       type: http
       healthy: {successes: 0, http_statuses: [200]}
-      unhealthy: {http_failures: 5, tcp_failures: 0, timeouts: 0, http_statuses: [429, 500, 404]}
+      unhealthy: {http_failures: 5, tcp_failures: 5, timeouts: 5, http_statuses: [429, 500]}
   targets:
   - {target: "10.0.0.1:8080", weight: 100}
   - {target: "10.0.0.2:8080", weight: 50}

@@ -6,9 +6,9 @@ use super::*;
 fn kong_file(place: &str, field: &str) -> String {
     let template = "_format_version: '3.0'
 services: [{name: s, url: 'https://pool', tls_verify: true, routes: [{name: r, paths: [/], <route>}], <service>}]
-upstreams: [{name: pool, targets: [{target: 'a:1'}], healthchecks: {
-  active: {type: https, healthy: {interval: 1, <healthy>}, unhealthy: {timeouts: 1}, <active>},
-  passive: {unhealthy: {timeouts: 1}, <passive>}, <checks>}, <upstream>}]
+upstreams: [{name: pool, targets: [{target: 'a:1'}, {target: 'b:1', failover: false}], healthchecks: {
+  active: {type: https, healthy: {interval: 1, <healthy>}, unhealthy: {interval: 1, timeouts: 1, tcp_failures: 1}, <active>},
+  passive: {unhealthy: {timeouts: 1, tcp_failures: 1}, <passive>}, <checks>}, <upstream>}]
 consumer_groups: [{name: g}, {name: g-limits}]
 consumers:
 - {id: a, username: member, groups: [{name: g}]}
@@ -51,6 +51,7 @@ fn a_field_is_reported_unless_it_has_its_default() {
         upstream | client_certificate | null | {id: x}
         upstream | use_srv_name | false | true
         upstream | hash_on_cookie_path | / | /a
+        upstream | algorithm | round-robin, sticky_sessions_cookie_path: / | sticky-sessions, sticky_sessions_cookie: s
         checks | threshold | 0 | 50
         active | headers | {} | {Authorization: ['{vault://env/unset}']}
         active | https_sni | null | a

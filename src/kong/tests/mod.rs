@@ -6,6 +6,7 @@
 //! - `rate_limiting`: rules and their scopes.
 //! - `secrets`: exported files contain no secrets.
 //! - `transformers`: changes to requests.
+//! - `upstreams`: targets and health checks.
 //! - `validation`: invalid input is reported.
 
 mod access_control;
@@ -14,6 +15,7 @@ mod ignored_fields;
 mod rate_limiting;
 mod secrets;
 mod transformers;
+mod upstreams;
 mod validation;
 
 use proptest::prelude::*;
@@ -279,7 +281,7 @@ fn deck_defaults_apply_to_unset_fields() {
     let (config, findings) = convert_with_findings(
         "_format_version: '3.0'\n_info:\n  defaults:\n    route: {strip_path: false, preserve_host: true}\n\
          \x20   service: {retries: 0, read_timeout: 5000}\n    target: {weight: 7}\n\
-         \x20   upstream: {healthchecks: {active: {http_path: /up, healthy: {interval: 5}, unhealthy: {http_failures: 2}}}}\n\
+         \x20   upstream: {healthchecks: {active: {http_path: /up, healthy: {interval: 5}, unhealthy: {interval: 5, tcp_failures: 2, timeouts: 2}}}}\n\
          services:\n- {name: s, host: u, routes: [{name: a, paths: [/a]}, {name: b, paths: [/b], strip_path: true}]}\n\
          - {name: t, url: 'http://h', retries: 2}\n\
          upstreams: [{name: u, healthchecks: {active: {timeout: 2}}, targets: [{target: 'a:1'}, {target: 'b:1', weight: 1}]}]",

@@ -55,6 +55,14 @@ pub(crate) fn put_health_checks(record: &Record<'_>, scheme: &str, item: &mut It
     let Some((interval, failures)) = shortest.zip(failures) else {
         return;
     };
+    report_unequal_thresholds(&unhealthy, kind, failures);
+    if intervals[0] != intervals[1] {
+        let instead = format!(
+            "healthy and unhealthy servers are checked every {}",
+            format_seconds(interval)
+        );
+        unhealthy.warn("interval", "a separate interval is not supported", instead);
+    }
     if kind == "tcp" {
         let shown_path = sanitize_for_message(path);
         let instead = format!("Weir requests `{shown_path}` from each server and accepts any response");
@@ -102,10 +110,20 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let (healthy, unhealthy) = (passive.read_record("healthy"), passive.read_record("unhealthy"));
     healthy.ignore_fields(&["http_statuses", "successes"]);
     let failures = lowest_nonzero_threshold(&unhealthy, &FAILURE_THRESHOLD_KEYS).unwrap_or(0);
-    let statuses = failure_statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
-    let kind = passive.scalars("type");
-    if failures > 0 && kind.contains("tcp") {
-        passive.warn("type", "not supported", "HTTP statuses also count as failures");
+    let mut statuses = failure_statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
+    if lowest_nonzero_threshold(&unhealthy, &["http_failures"]).is_none() {
+        statuses.clear();
+    }
+    let kind = passive.text("type").unwrap_or("http");
+    if failures > 0 && kind == "tcp" {
+        passive.warn(
+            "type",
+            "not supported",
+            "the check is converted like one of type `http`",
+        );
+    }
+    if failures > 0 {
+        report_unequal_thresholds(&unhealthy, kind, failures);
     }
     if failures > 0 && healthy.scalars("successes").iter().any(|count| *count != "0") {
         healthy.warn(
@@ -123,13 +141,31 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     records.into_iter().for_each(Record::reject_unknown_fields);
     let mut ejection = Item::section(&passive.location.origin);
     ejection.set("failures", failures);
-    // Other statuses are client errors, for which Weir does not eject a server.
-    let mut statuses = Vec::from_iter(statuses);
-    statuses.retain(|status| *status == 429 || *status >= 500);
-    if failures > 0 && !statuses.is_empty() {
+    let (statuses, others): (Vec<_>, Vec<_>) = statuses
+        .into_iter()
+        .partition(|status| *status == 429 || *status >= 500);
+    if !others.is_empty() {
+        let instead = "only 429 and 5xx eject a server, because any client can cause the others";
+        unhealthy.warn("http_statuses", "statuses below 500 are not supported", instead);
+    }
+    if failures > 0 {
         ejection.put("statuses", Item::texts(&passive.location.origin, statuses));
     }
     item.put("ejection", ejection);
+}
+
+/// Reports the kinds of failure that Kong counts to another threshold than `failures`, or not at all. Weir has one threshold.
+fn report_unequal_thresholds(unhealthy: &Record<'_>, kind: &str, failures: u64) {
+    let differs = |key: &&'static str| match (*key, lowest_nonzero_threshold(unhealthy, &[key])) {
+        // Statuses can be left out of the count.
+        ("http_failures", threshold) if threshold.is_none() || kind == "tcp" => false,
+        (_, threshold) => threshold != Some(failures),
+    };
+    if let Some(key) = FAILURE_THRESHOLD_KEYS.into_iter().find(differs) {
+        let instead =
+            format!("connection errors, timeouts and statuses count together, up to {failures} in a row");
+        unhealthy.warn(key, "separate thresholds are not supported", instead);
+    }
 }
 
 /// Returns the `http_statuses` of `unhealthy`, or `default` if the key is absent.

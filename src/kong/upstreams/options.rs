@@ -108,6 +108,11 @@ pub(super) fn put_load_balancing(record: &Record<'_>, item: &mut Item) {
             record.warn("algorithm", problem, "`least_request` is used");
             return item.set("balance", "least_request");
         }
+        "sticky-sessions" => {
+            let instead = "Weir sets no cookie, and keeps a client on one server by its IP address";
+            record.warn("algorithm", "sticky sessions are not supported", instead);
+            return item.set("balance", "hash:ip");
+        }
         "round-robin" | "consistent-hashing" => {}
         other => {
             let problem = format!("unsupported algorithm `{}`", sanitize_for_message(other));

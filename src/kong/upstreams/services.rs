@@ -228,7 +228,7 @@ fn weighted_target_urls(
     address: &ServiceUrl<'_>,
     notes: &Diagnostics,
 ) -> Option<Vec<(String, u64)>> {
-    let mut targets = Vec::new();
+    let (mut targets, mut standbys) = (Vec::new(), Vec::new());
     let all = model.targets.iter();
     for target in all.filter(|target| target.upstream == Some(upstream)) {
         let record = &target.record;
@@ -245,9 +245,19 @@ fn weighted_target_urls(
         } else {
             format!("{target}:{DEFAULT_TARGET_PORT}")
         };
-        if weight > 0 {
-            targets.push((format_url(address, &authority), weight));
+        let weighted_url = (format_url(address, &authority), weight);
+        match record.read_flag("failover", false) {
+            _ if weight == 0 => {}
+            true => standbys.push(weighted_url),
+            false => targets.push(weighted_url),
         }
+    }
+    if targets.is_empty() {
+        targets = standbys;
+    } else if !standbys.is_empty() {
+        let instead = "they get no requests, even if all other targets fail";
+        let record = &model.upstreams[upstream].record;
+        record.warn("targets", "`failover` targets are not supported", instead);
     }
     if targets.is_empty() {
         let at = &model.upstreams[upstream].record.location;
