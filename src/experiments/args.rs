@@ -23,10 +23,10 @@ pub struct EchoArgs {
 /// Flags of `weir demo`.
 #[derive(Clone, Debug, Args)]
 pub struct DemoArgs {
-    /// Number of nodes to start as separate processes, 1 to 50.
+    /// Number of nodes to start as separate processes, 1 to 50. The partition needs at least two.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=50))]
     pub nodes: u16,
-    /// Rate limit to enforce.
+    /// Rate limit for the requests that are sent one by one. The burst and the partition have their own.
     #[arg(long, value_name = "HITS/PERIOD", default_value = "5/minute")]
     pub limit: WindowLimit,
     /// Print the result as one JSON object instead of text.

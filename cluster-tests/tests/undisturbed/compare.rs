@@ -161,13 +161,15 @@ async fn a_limit_that_a_running_cluster_does_not_confirm_is_reported_as_assumed(
         .await;
     let target = format!("http://{}", cluster.proxy_addresses()[0]);
     let outputs = tokio::task::spawn_blocking(move || {
-        ["30/2s", "50/second"].map(|limit| {
+        [("30/2s", "1"), ("50/second", "2")].map(|(limit, clients)| {
             let output = binary::run_weir(&[
                 "compare",
                 "--target",
                 &target,
                 "--limit",
                 limit,
+                "--clients",
+                clients,
                 "--duration",
                 "1s",
             ]);
@@ -181,7 +183,8 @@ async fn a_limit_that_a_running_cluster_does_not_confirm_is_reported_as_assumed(
         "{confirmed}"
     );
     assert!(
-        assumed.contains("assume a limit of 50/second, but the cluster's responses state 30/2s"),
+        assumed.contains("assume a limit of 50/second, but a target's response states 30/2s")
+            && assumed.contains("clients apart by `header:x-client`"),
         "{assumed}"
     );
 }

@@ -36,6 +36,11 @@ fn usage_error_tip(args: &[OsString], error: &Error) -> Option<String> {
         (ErrorKind::UnknownArgument, "run" | "check") => {
             return suggest_flag(&sanitize(&error.get(ContextKind::InvalidArg)?.to_string()));
         }
+        (ErrorKind::UnknownArgument, "compare")
+            if error.get(ContextKind::InvalidArg)?.to_string() == "--sync-mode" =>
+        {
+            "to choose the modes, use `--modes local,gossip,bounded`"
+        }
         (ErrorKind::InvalidSubcommand, "reload") => {
             "to reload the configuration, send SIGHUP: `kill -HUP PID` or `systemctl reload weir`"
         }
@@ -90,6 +95,7 @@ mod tests {
             ("weir run --peers a:7946,b:7946", "`--seed HOST:PORT"),
             ("weir run --peers=a:7946", "`--dns NAME:PORT`"),
             ("weir run --mode local", "`--sync-mode local`"),
+            ("weir compare --sync-mode local", "`--modes local"),
             ("weir run --confg w.yaml", "a similar argument exists: '--config'"),
         ] {
             assert!(refusal(line).contains(tip), "{}", refusal(line));

@@ -26,11 +26,8 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     for reason in omitted.into_iter().chain(warnings) {
         writeln!(io::stderr(), "weir: {reason}")?;
     }
-    let limit_warning = match args.targets.first() {
-        Some(target) => stated_limit::check(target, args.limit).await?,
-        None => None,
-    };
-    if let Some(warning) = &limit_warning {
+    let assumptions = stated_limit::check(args).await?;
+    for warning in &assumptions {
         writeln!(io::stderr(), "weir: warning: {warning}")?;
     }
     let previous = match &args.admin {
@@ -57,7 +54,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
             format!("failed to switch the cluster back to {previous} mode: run `weir mode {previous}`")
         })?;
     }
-    let comparison = Comparison::new(args, runs?, limit_warning);
+    let comparison = Comparison::new(args, runs?, assumptions);
     let text = if args.json {
         serde_json::to_string(&comparison)?
     } else {

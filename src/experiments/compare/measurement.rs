@@ -375,11 +375,11 @@ async fn inject_faults(
         let wants = |wanted: fn(&Fault) -> bool| args.faults.iter().any(wanted);
         ensure!(
             blocked > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),
-            "the partition fault blocked no datagrams"
+            "the partition fault blocked no datagrams, so it had no chance to matter: make it longer"
         );
         ensure!(
             lost > 0 || !wants(|fault| matches!(fault, Fault::Loss(_))),
-            "the loss fault dropped no datagrams"
+            "the loss fault dropped no datagrams, so it had no chance to matter: raise it or --duration"
         );
         let total = stats.forwarded_datagrams + lost + blocked;
         observed.push(format!(

@@ -4,13 +4,28 @@ use http::HeaderMap;
 use weir_client::http::Client;
 use weir_core::WindowLimit;
 
+use super::args::CompareArgs;
+
 /// The prefix of Kong's headers for a window's limit. The window's name, or its length in seconds, follows it.
 const LIMIT_HEADER_PREFIX: &str = "x-ratelimit-limit-";
 
-/// Sends one request to `target`, and returns a warning unless the response confirms `assumed`.
-pub(super) async fn check(target: &str, assumed: WindowLimit) -> anyhow::Result<Option<String>> {
-    let response = Client::new(target)?.get("/").await?;
-    Ok(warning(assumed, &stated_windows(&response.headers)))
+/// Sends one request to each `--target`, and returns a warning for each assumption that the responses do not confirm.
+pub(super) async fn check(args: &CompareArgs) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for target in &args.targets {
+        let response = Client::new(target)?.get("/").await?;
+        warnings.extend(warning(args.limit, &stated_windows(&response.headers)));
+    }
+    warnings.sort();
+    warnings.dedup();
+    if !args.targets.is_empty() && args.clients > 1 {
+        warnings.push(format!(
+            "The results assume that the cluster tells clients apart by `{}`. Otherwise they share one limit; set --limit-by to \
+             the cluster's key.",
+            args.limit_by
+        ));
+    }
+    Ok(warnings)
 }
 
 fn stated_windows(headers: &HeaderMap) -> Vec<WindowLimit> {
@@ -30,10 +45,10 @@ fn warning(assumed: WindowLimit, stated: &[WindowLimit]) -> Option<String> {
         {
             return None;
         }
-        [] => "which the cluster's responses do not confirm".to_owned(),
+        [] => "which a target's response does not confirm".to_owned(),
         _ => {
             let stated = Vec::from_iter(stated.iter().map(ToString::to_string));
-            format!("but the cluster's responses state {}", stated.join(" and "))
+            format!("but a target's response states {}", stated.join(" and "))
         }
     };
     Some(format!(
@@ -63,12 +78,12 @@ mod tests {
     #[test]
     fn any_other_limit_is_reported_as_assumed() {
         for (assumed, windows, evidence) in [
-            ("100/10s", &[("minute", "5")][..], "state 5/minute."),
-            ("100/10s", &[("10", "101")], "state 101/10s."),
+            ("100/10s", &[("minute", "5")][..], "states 5/minute."),
+            ("100/10s", &[("10", "101")], "states 101/10s."),
             ("100/10s", &[("10", "100"), ("day", "7")], "100/10s and 7/day."),
-            ("5/second burst 9", &[("second", "5")], "state 5/second."),
-            ("100/10s", &[], "do not confirm"),
-            ("100/10s", &[("10", "many")], "do not confirm"),
+            ("5/second burst 9", &[("second", "5")], "states 5/second."),
+            ("100/10s", &[], "does not confirm"),
+            ("100/10s", &[("10", "many")], "does not confirm"),
         ] {
             let warning = warning_for(assumed, windows).unwrap();
             assert!(

@@ -16,7 +16,7 @@ use crate::local_cluster::{
     Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream, wait_for_interrupt,
 };
 
-/// The time limit for the whole demo.
+/// The time limit for each of the demo's two clusters.
 const DEMO_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The maximum number of requests per mode. They fit into the demo's ten-second window even at several times the usual latency.
@@ -35,13 +35,16 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
     let mut report = ReportPrinter::new(io::stdout(), args.json);
     let mut processes = Processes::default();
     let outcome = tokio::select! {
-        outcome = tokio::time::timeout(DEMO_TIMEOUT, plan.run(&mut processes, &mut report)) => {
-            outcome.unwrap_or_else(|_| Err(anyhow::anyhow!("the demo timed out after {DEMO_TIMEOUT:?}")))
-        }
+        outcome = plan.run(&mut processes, &mut report) => outcome,
         interrupted = wait_for_interrupt() => Err(interrupted),
     };
     processes.kill_all().await;
     outcome
+}
+
+async fn with_timeout<T>(part: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let outcome = tokio::time::timeout(DEMO_TIMEOUT, part).await;
+    outcome.unwrap_or_else(|_| bail!("the demo timed out after {DEMO_TIMEOUT:?}"))
 }
 
 /// The cluster size and the scenarios of a demo.
@@ -89,6 +92,19 @@ impl DemoPlan {
     }
 
     async fn run(&self, processes: &mut Processes, report: &mut ReportPrinter<Stdout>) -> anyhow::Result<()> {
+        let runs = with_timeout(self.run_connected(processes, report)).await?;
+        let partition_runs = match self.node_count {
+            1 => Vec::new(),
+            _ => with_timeout(self.run_partitioned(processes, report)).await?,
+        };
+        Ok(report.print_summary(&runs, &partition_runs)?)
+    }
+
+    async fn run_connected(
+        &self,
+        processes: &mut Processes,
+        report: &mut ReportPrinter<Stdout>,
+    ) -> anyhow::Result<Vec<ModeResult>> {
         let gossip_ports = GossipPorts::reserve(self.node_count)?;
         let (upstream, cluster) = self
             .start_cluster(&self.scenarios, gossip_ports, processes)
@@ -98,12 +114,7 @@ impl DemoPlan {
         for scenario in &self.scenarios {
             runs.push(scenario.run((&upstream, &cluster), processes, report).await?);
         }
-        let partition_runs = match self.node_count {
-            1 => Vec::new(),
-            _ => self.run_partitioned(processes, report).await?,
-        };
-        report.print_summary(&runs, &partition_runs)?;
-        Ok(())
+        Ok(runs)
     }
 
     /// Runs each mode during a partition. This takes a second cluster, because the relay would delay the gossip of the bursts.

@@ -88,8 +88,8 @@ impl<W: Write> ReportPrinter<W> {
     pub(super) fn print_intro(&mut self, scenario: &Scenario) -> io::Result<()> {
         let behavior = match scenario.mode {
             SyncMode::Local => "each node counts independently",
-            SyncMode::Gossip => "the nodes replicate their counters",
-            SyncMode::Bounded => "the limit is split into allowances, which the nodes spend and transfer",
+            SyncMode::Gossip => "the nodes share their counts, and lease parts of the remaining limit",
+            SyncMode::Bounded => "the nodes divide the limit in advance, and pass on what they do not use",
         };
         let traffic = match scenario.pattern {
             Pattern::Sequential => "one client sends requests sequentially, round-robin across the nodes",
@@ -165,7 +165,7 @@ fn conclusion(runs: &[ModeResult], partition_runs: &[ModeResult]) -> String {
     }
     if let Some(ratio) = highest_ratio(runs, &[Gossip, Bounded]) {
         lines.push(format!(
-            "With shared counters, they admitted at most {ratio:.2} times the limit."
+            "With shared counters and no fault, they admitted at most {ratio:.2} times the limit."
         ));
     }
     if let [Some(gossip), Some(bounded)] =
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(
             conclusion(&[sample_mode_result(), burst, shared], &partition_runs),
             "With local counters, 3 nodes admitted 3.00 times the limit.\n\
-             With shared counters, they admitted at most 1.02 times the limit.\n\
+             With shared counters and no fault, they admitted at most 1.02 times the limit.\n\
              During the partition, gossip mode admitted 2.00 times the limit, and bounded mode 0.80 times."
         );
     }

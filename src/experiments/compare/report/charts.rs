@@ -163,8 +163,10 @@ pub(crate) fn admitted_axis_max(runs: &[ModeResult], duration: Duration) -> f64 
 /// Returns one curve per node: its admitted count plus the counts of all earlier nodes. Counts reset with each window.
 fn stacked_admitted_curves(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
     let mut requests: Vec<_> = run.details.requests.iter().collect();
-    requests.retain(|one| one.outcome == RequestOutcome::Admitted);
-    requests.sort_by_key(|one| one.sent_at);
+    // A request that waited can count in a later window than those sent after it, even in one that starts after the run.
+    requests.sort_by_key(|one| (one.window_start, one.sent_at));
+    let end = requests.first().map(|first| first.window_start.plus(duration));
+    requests.retain(|one| one.outcome == RequestOutcome::Admitted && Some(one.window_start) < end);
     let mut requests = requests.into_iter().peekable();
     let mut counts = vec![0u32; run.nodes];
     let mut window = None;

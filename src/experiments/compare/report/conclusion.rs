@@ -12,15 +12,20 @@ use crate::compare::plan::ComparedMode;
 /// Returns a line for each of `runs`, followed by the reasons why the modes may look more alike than they are.
 pub(super) fn conclusion(runs: &[ModeResult], faults: &[Fault]) -> Vec<String> {
     let mut sentences = Vec::from_iter(runs.iter().map(describe_run));
+    if runs.iter().any(|run| run.tally.offered != runs[0].tally.offered) {
+        sentences.push("Every mode was sent the same requests, but those that it decided after the last measured window do not count. If many are missing, the machine is too busy for this --rate.".to_owned());
+    }
     if runs
         .iter()
         .all(|run| run.tally.offered == run.tally.exact_limiter_admitted())
     {
-        sentences.push("No client sent more than its limit, so no mode could exceed it. Raise --rate, or lower --limit or --clients.".to_owned());
+        sentences.push("No client sent more than its limit, so this run cannot show an excess. To see one, raise --rate, or lower --limit or --clients.".to_owned());
         return sentences;
     }
     if runs.iter().all(is_served_by_one_node) {
-        sentences.push("One node received every request, so the nodes had no counts to share.".to_owned());
+        sentences.push(
+            "Every request went to one node, so separate counters could not multiply the limit.".to_owned(),
+        );
     }
     sentences.extend(faults.iter().filter_map(|fault| describe_idle_fault(fault, runs)));
     sentences
@@ -40,17 +45,23 @@ fn describe_run(run: &ModeResult) -> String {
     };
     let (admitted, offered, worst) = (tally.admitted, tally.offered, tally.worst_window_ratio);
     let mut sentence = format!("{subject} admitted {admitted} of {offered} requests, {result}.");
-    if tally.over_admission > 0 {
+    // Without windows, `worst` is an average over the whole run.
+    if tally.over_admission > 0 && run.windows > 0 {
         let _ = write!(sentence, " At worst, a client got {worst:.2} times its limit.");
+    }
+    if let Some(peak) = run.upstream_peak {
+        let _ = write!(sentence, " A client had up to {peak} requests in flight.");
     }
     sentence
 }
 
 fn is_served_by_one_node(run: &ModeResult) -> bool {
     let requests = &run.details.requests;
-    requests
-        .iter()
-        .all(|one| one.node_index == requests[0].node_index)
+    // A `--target`, whose upstream is unknown, may be a load balancer.
+    run.upstream_received.is_some()
+        && requests
+            .iter()
+            .all(|one| one.node_index == requests[0].node_index)
 }
 
 /// Returns a sentence if, in some of the modes that `fault` can affect, it came when there was nothing left to decide.
@@ -210,6 +221,25 @@ mod tests {
         for request in &mut single.details.requests {
             request.node_index = 0;
         }
-        assert!(remarks(&[single], "").starts_with("One node received every request"));
+        assert_eq!(
+            remarks(std::slice::from_ref(&single), ""),
+            "",
+            "a target may be a load balancer"
+        );
+        single.upstream_received = Some(4);
+        assert!(remarks(&[single], "").starts_with("Every request went to one node"));
+    }
+
+    #[test]
+    fn unequal_numbers_of_measured_requests_are_explained() {
+        let runs = [run("local", "++++++"), run("gossip", "++++-")];
+        assert!(remarks(&runs, "").starts_with("Every mode was sent the same requests"));
+    }
+
+    #[test]
+    fn a_concurrency_limit_is_described_by_its_peak() {
+        let mut run = run("gossip", "+++++-");
+        (run.windows, run.upstream_peak) = (0, Some(9));
+        assert!(describe_run(&run).ends_with("limit allows. A client had up to 9 requests in flight."));
     }
 }

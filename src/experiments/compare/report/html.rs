@@ -36,7 +36,8 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
                 p {
                     "The results are compared with a limit of " (comparison.limit) " per client. "
-                    "Each mode received the same " (first.tally.offered) " requests. "
+                    "Each mode was sent the same requests. "
+                    @for fault in &comparison.faults { "The fault " code { (fault) } " was injected. " }
                     "Requests count as admitted if " (criterion)
                     ". A ratio of 1 matches a single exact limiter."
                 }
@@ -205,7 +206,7 @@ mod tests {
             upstream_received,
             ..ModeResult::without_requests(ComparedMode::AsItIs)
         };
-        render_page(&Comparison::new(&args, vec![run], None)).unwrap()
+        render_page(&Comparison::new(&args, vec![run], Vec::new())).unwrap()
     }
 
     #[test]

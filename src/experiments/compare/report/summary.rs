@@ -33,10 +33,10 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Creates the comparison from the flags and the results of their runs. `limit_warning` says why the limit is only assumed.
-    pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>, limit_warning: Option<String>) -> Self {
+    /// Creates the comparison from the flags and the results of their runs. `assumptions` end the conclusion.
+    pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>, assumptions: Vec<String>) -> Self {
         let mut conclusion = conclusion(&runs, &args.faults);
-        conclusion.extend(limit_warning);
+        conclusion.extend(assumptions);
         Self {
             command: reproducing_command_line(args),
             version: env!("CARGO_PKG_VERSION"),
