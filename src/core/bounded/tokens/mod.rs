@@ -83,6 +83,10 @@ struct RequestState {
     attempts: u8,
     /// Whether the peer's last reply said that it has no tokens, and the peer is not known to have gained any since.
     is_peer_out_of_tokens: bool,
+    /// Whether the peer has gained tokens since the last request, so that an empty reply may be out of date.
+    has_peer_gained: bool,
+    /// Whether no client request waited for the last request.
+    is_prefetch: bool,
 }
 
 impl<P: Copy + Ord> TokenExchange<P> {
@@ -157,23 +161,29 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Handles a peer's reply to a token request. Returns the tokens gained.
     pub fn handle_answer(&mut self, grantor: P, reply: TokenReply, now: Duration) -> u64 {
         let gained = self.handle_grant(grantor, reply.granted);
-        if reply.empty {
-            *entry_or_default(&mut self.open_requests, grantor) = RequestState {
+        if !reply.empty {
+            self.handle_gain_of(grantor);
+            return gained;
+        }
+        let state = entry_or_default(&mut self.open_requests, grantor);
+        *state = if state.has_peer_gained {
+            RequestState::default()
+        } else {
+            RequestState {
                 is_peer_out_of_tokens: true,
                 retry_at: Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY)),
-                attempts: 0,
-            };
-        } else {
-            self.handle_gain_of(grantor);
-        }
+                ..RequestState::default()
+            }
+        };
         gained
     }
 
     /// Stops treating `peer` as out of tokens. Called when the peer has received a grant or a handoff, or has been unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
-        let mut state = self.open_requests.iter_mut();
-        if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_peer_out_of_tokens) {
-            *state = RequestState::default();
+        match self.open_requests.iter_mut().find(|(other, _)| *other == peer) {
+            Some((_, state)) if state.is_peer_out_of_tokens => *state = RequestState::default(),
+            Some((_, state)) => state.has_peer_gained = state.attempts > 0,
+            None => {}
         }
     }
 
@@ -229,6 +239,12 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let need = self.max_waiting_cost.saturating_sub(left);
         if need == 0 && left >= low_water {
             return SmallVec::new();
+        }
+        // A peer keeps its last token from a prefetch, whose backoff must not delay a client request.
+        for (_, state) in &mut self.open_requests {
+            if need > 0 && state.is_prefetch {
+                *state = RequestState::default();
+            }
         }
         let states = self.open_requests.iter().map(|(_, state)| state);
         let pending = states.filter(|state| !state.is_peer_out_of_tokens && state.retry_at > Some(now));
@@ -287,6 +303,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         };
         state.retry_at = Some(now.saturating_add(timeout));
         state.attempts = state.attempts.saturating_add(1);
+        state.has_peer_gained = false;
+        state.is_prefetch = need == 0 && !state.is_peer_out_of_tokens;
         let held = *entry_or_default(&mut self.received_by_peer, peer);
         TokenRequest {
             held,

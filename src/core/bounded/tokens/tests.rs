@@ -290,6 +290,33 @@ fn a_denial_is_certain_once_all_live_peers_are_empty_and_until_something_is_hear
 }
 
 #[test]
+fn an_empty_reply_that_a_gain_has_overtaken_causes_one_more_request() {
+    let mut exchange = TokenExchange::<u8>::new();
+    let empty = TokenReply {
+        granted: 0,
+        empty: true,
+    };
+    exchange.set_largest_waiter(1);
+    for has_gained in [true, false] {
+        assert_eq!(exchange.poll_asks(NOW, 0, (1, 1), [(1, 0)]).len(), 1);
+        if has_gained {
+            exchange.handle_gain_of(1);
+        }
+        exchange.handle_answer(1, empty, NOW);
+        assert_eq!(exchange.is_exhausted([1]), !has_gained);
+    }
+}
+
+#[test]
+fn the_backoff_of_a_prefetch_delays_no_client_request() {
+    let mut exchange = TokenExchange::<u8>::new();
+    for (waiting, asks) in [(0, 1), (0, 0), (1, 1), (1, 0)] {
+        exchange.set_largest_waiter(waiting);
+        assert_eq!(exchange.poll_asks(NOW, 0, (1, 1), [(1, 1)]).len(), asks);
+    }
+}
+
+#[test]
 fn the_low_water_mark_is_an_eighth_of_the_share_and_at_least_one() {
     assert_eq!(
         [0, 1, 15, 16, 800].map(TokenExchange::<u8>::low_water),
