@@ -148,7 +148,7 @@ MUTATIONS = [
     Mutation(
         "costs-wait-for-the-tick",
         "lease/pool/state/mod.rs",
-        "self.uncharged_usage() > self.shape.unreported_tokens_max()",
+        "if is_urgent",
         "$ && !ON",
         "tests::levels::a_crash_returns",
     ),
@@ -183,7 +183,13 @@ MUTATIONS = [
     ),
     skip("refunds-are-lost", "lease/bucket/balance.rs", "cap_held_tokens", "", NO_FAULT),
     skip("no-standby", "lease/slots/standby.rs", "slots_of", "0", FAULTY_NODE),
-    skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_level_push_due", "false", "directed::a_successor_knows"),
+    Mutation(
+        "no-urgent-levels",
+        "lease/pool/arbiter.rs",
+        "self.must_push_bucket_levels |= is_urgent",
+        "$ && !ON",
+        "directed::a_successor_knows",
+    ),
     skip(
         "no-quiet-nodes",
         "lease/pool/ledger/mod.rs",

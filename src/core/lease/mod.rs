@@ -224,6 +224,9 @@ impl Leases {
         is_local: bool,
         now: Now,
     ) {
+        if !is_local && let Some((key, _)) = self.pools.bucket_shapes.bucket_of_level_row(&view.key) {
+            return pool::holder::apply_new_level(counters, key, now.wall);
+        }
         let cx = &mut self.peers.context(counters, now);
         self.windows.handle_new_hits(cx, row, view, is_local);
     }

@@ -152,8 +152,7 @@ impl CounterTable {
 
     /// Returns the known hits that count against a row's limit at `now`, including the previous sliding window's carryover.
     pub(crate) fn weighted_hits(&self, view: &RowView, now: UnixMillis) -> u64 {
-        let total = view.own.saturating_add(view.peers);
-        let total = self.net_hits(&view.key, total);
+        let total = self.net_hits(&view.key, view.total());
         if !view.slides() {
             return total;
         }

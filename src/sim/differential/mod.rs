@@ -14,6 +14,7 @@ mod check;
 mod combined;
 mod directed;
 mod model;
+mod obedient;
 mod run;
 mod scenario;
 

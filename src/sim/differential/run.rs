@@ -119,7 +119,7 @@ fn restart_steps(node: usize) -> [RolloutStep; 4] {
     .map(|step| step(node))
 }
 
-fn client_key(client: u64) -> KeyHash {
+pub(super) fn client_key(client: u64) -> KeyHash {
     KeyHash((u128::from(client) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
 }
 

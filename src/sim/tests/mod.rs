@@ -11,6 +11,7 @@ mod logins;
 mod pools;
 mod repairs;
 mod schedules;
+mod sharing;
 mod sliding;
 mod time;
 

@@ -423,7 +423,7 @@ impl StageRunner<'_> {
             decision.sort_windows_by(charges);
             return Break(AdmissionStage::Done(end));
         }
-        self.plan.permit.commit_tokens();
+        self.state.wakes_replication |= self.plan.permit.commit_tokens();
         decision.windows.extend(self.plan.granted_pool_states.drain(..));
         decision.sort_windows_by(charges);
         let is_first =

@@ -296,25 +296,24 @@ impl Limiter {
             return SyncAction::No;
         }
         let unsent = counts.own.saturating_sub(counts.published_hits);
-        if quota.mode == SyncMode::Bounded {
-            let is_urgent = self.send_thresholds.is_due(unsent, counts.remaining_tokens(), 1);
-            return if is_urgent {
-                SyncAction::Wake
-            } else {
-                SyncAction::No
-            };
-        }
         let change = RowChange {
             unsent_hits: unsent,
             local_count: Some(counts.own),
             used_hits: quota.limit.saturating_sub(quota.remaining(counts)),
             limit: quota.limit,
             replica_count: self.replica_count.load(Relaxed),
+            is_bounded: quota.mode == SyncMode::Bounded,
         };
         match change.urgency(self.send_thresholds) {
             PushUrgency::Now => SyncAction::Await,
             PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching_leased_hits() => {
                 SyncAction::Await
+            }
+            // The gossip thread requests tokens before they run out.
+            _ if quota.mode == SyncMode::Bounded
+                && self.send_thresholds.is_due(unsent, counts.remaining_tokens(), 1) =>
+            {
+                SyncAction::Wake
             }
             _ => SyncAction::No,
         }

@@ -135,6 +135,7 @@ impl Limiter {
                 used_hits: used,
                 limit,
                 replica_count: replicas,
+                is_bounded: mode == SyncMode::Bounded,
             }
         };
         let urgency = change.urgency(self.send_thresholds);

@@ -29,8 +29,6 @@ pub(crate) struct PushUrgencyInputs {
     pub(crate) has_peers: bool,
     /// Whether this replica has granted tokens of the row to a peer.
     pub(crate) has_granted_tokens: bool,
-    /// Whether tokens decide the row's requests, so that no decision of a peer depends on its count.
-    pub(crate) is_decided_by_tokens: bool,
 }
 
 /// The rows that wait for a push: urgent rows, rows for the next tick, and adopted rows.
@@ -78,6 +76,7 @@ impl PushQueue {
             used_hits: context.total_hits,
             limit,
             replica_count: context.replica_count,
+            is_bounded: row.bounded,
         };
         let urgency = change.urgency(self.thresholds);
         if self.is_leaving {
@@ -85,11 +84,9 @@ impl PushQueue {
         } else if row.mode == Some(SyncMode::Local) {
             // Sent only for the audit: no peer's decision depends on it.
             PushUrgency::NextTick
-        } else if context.is_decided_by_tokens && context.has_granted_tokens {
+        } else if urgency == PushUrgency::WhenSignificant && context.has_granted_tokens {
             PushUrgency::NextTick
-        } else if urgency == PushUrgency::WhenSignificant
-            || !is_over && !context.is_decided_by_tokens && has_peers
-        {
+        } else if urgency == PushUrgency::WhenSignificant || !is_over && has_peers {
             // A held-back row is discarded when its window ends (docs/internals/adr/0005).
             urgency
         } else {

@@ -5,12 +5,22 @@
 
 use weir_rules::GossipSendThresholds;
 
+/// The requests that a client can send one after another while nodes learn that it is near its limit, and send their usage.
+const REQUESTS_PER_NOTICE: u64 = 2;
+
+/// Returns whether a client is so near its `limit` that nodes tell each other of its usage at once. That is the case if at most half
+/// is known to remain, or little more than the `unknown` amount, which the nodes may have admitted without telling.
+#[inline]
+pub(crate) fn is_near_limit(remaining: u64, limit: u64, unknown: u64) -> bool {
+    remaining <= limit / 2 || unknown > 0 && remaining <= unknown.saturating_add(REQUESTS_PER_NOTICE)
+}
+
 /// How soon a changed row is pushed to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PushUrgency {
     /// Pushed immediately.
     Now,
-    /// Pushed immediately, unless the node is loaded and a lease covers the hits.
+    /// Pushed immediately, unless the node is loaded and a lease or tokens cover the hits.
     Batchable,
     /// Pushed on the next tick.
     NextTick,
@@ -28,6 +38,7 @@ pub(crate) struct RowChange {
     pub(crate) used_hits: u64,
     pub(crate) limit: u64,
     pub(crate) replica_count: u32,
+    pub(crate) is_bounded: bool,
 }
 
 impl RowChange {
@@ -40,7 +51,18 @@ impl RowChange {
             used_hits: used.saturating_add(unsent).min(limit),
             limit,
             replica_count: replicas,
+            is_bounded: false,
         }
+    }
+
+    /// Returns the unsent hits of all replicas, if each has as many as this one. Under a limit below the node count, the arbiter
+    /// knows of every hit.
+    fn unknown_hits(self) -> u64 {
+        let replicas = u64::from(self.replica_count);
+        if self.limit < replicas && !self.is_bounded {
+            return 0;
+        }
+        self.unsent_hits.saturating_mul(replicas)
     }
 
     #[inline]
@@ -54,7 +76,7 @@ impl RowChange {
             PushUrgency::WhenSignificant
         } else if is_denied || !significance.is_due(unsent, remaining, replicas) {
             PushUrgency::NextTick
-        } else if own.is_some() && remaining > limit / 2 {
+        } else if own.is_some() && !is_near_limit(remaining, limit, self.unknown_hits()) {
             PushUrgency::Batchable
         } else {
             PushUrgency::Now

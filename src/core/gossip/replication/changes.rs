@@ -105,7 +105,6 @@ impl Replication {
             replica_count: self.replicas(),
             has_peers: self.origins.has_peers(),
             has_granted_tokens: view.bounded && self.transfers.has_granted(row),
-            is_decided_by_tokens: view.bounded && !self.counters.is_suspended(&view.key),
         };
         let urgency = match self.push_queue.urgency(view, context, now.wall) {
             urgency @ (PushUrgency::Now | PushUrgency::Batchable) => {
@@ -115,7 +114,7 @@ impl Replication {
                     self.counters.uses_leases(view.key.rule)
                         && row.is_some_and(|row| view.own <= row.lease.ceiling)
                 };
-                if is_loaded && urgency == PushUrgency::Batchable && is_leased() {
+                if is_loaded && urgency == PushUrgency::Batchable && (view.bounded || is_leased()) {
                     PushUrgency::NextTick
                 } else {
                     PushUrgency::Now

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{PoolShape, REPLICATED_REFILL_TIME_MIN};
+use super::balance::{Balance, PoolShape, REPLICATED_REFILL_TIME_MIN};
+use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::bucket_level::BucketLevel;
 use crate::table::register::Registers;
@@ -41,6 +42,23 @@ impl PoolLedger {
         if self.shape.is_bucket() {
             registers.save_balance(&mut self.balance, self.shape, horizon, now);
         }
+    }
+
+    /// Returns whether the bucket is near its limit while some node can spend a token without asking for the level.
+    pub(crate) fn is_level_needed_by_holders(&self, cluster: Cluster<'_>) -> bool {
+        self.shape.is_bucket()
+            && self.balance.is_near_limit(self.shape, cluster.node_count)
+            && self.has_unused_leases(cluster)
+    }
+
+    /// Returns whether the level has fallen, and the saved one would let nodes use their leases before a tick replaces it.
+    pub(crate) fn is_saved_level_misleading(&self, cluster: Cluster<'_>, now: UnixMillis) -> bool {
+        let (shape, saved_level) = (self.shape, self.balance.saved_level);
+        let mut known = Balance::default();
+        known.refill(shape, 0, now.plus(cluster.reply_timeout));
+        known.merge(shape, saved_level);
+        self.balance.without_holds().full_at(shape) > saved_level.full_at.max(now)
+            && known.has_headroom(shape, cluster.node_count)
     }
 
     /// Returns whether the bucket's level must be pushed to peers immediately, and if so records the push. A push is due only

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use weir_rules::UnixMillis;
 
+use crate::gossip::push::urgency::is_near_limit;
 use crate::lease::window::size;
 use crate::table::bucket_level::{BucketLevel, CLOCK_JITTER, LevelScale};
 
@@ -261,6 +262,13 @@ impl Balance {
         let leases = shape.tokens_to_units(size::implicit_lease(shape.capacity, nodes) * nodes);
         let burst = shape.tokens_to_units(shape.capacity);
         burst - self.deficit - self.held_units >= leases.max(burst / 2)
+    }
+
+    /// Applies [`is_near_limit`] to a bucket. Each of the `nodes` may have spent its implicit lease without a report.
+    /// If there are no such leases, every request asks the arbiter, so there is nothing to tell.
+    pub(crate) fn is_near_limit(self, shape: PoolShape, nodes: u64) -> bool {
+        let leases = size::implicit_lease(shape.capacity, nodes) * nodes;
+        leases > 0 && is_near_limit(self.available_tokens(shape), shape.capacity, leases)
     }
 
     /// Returns the time until the bucket can serve requests with a total cost of `tokens`.

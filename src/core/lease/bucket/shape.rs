@@ -62,7 +62,7 @@ impl BucketShapes {
     }
 
     /// Returns the pool whose level is in `row`, and its bucket with the client's shape.
-    pub(super) fn bucket_of_level_row(&self, row: &RowKey) -> Option<(PoolKey, Bucket)> {
+    pub(crate) fn bucket_of_level_row(&self, row: &RowKey) -> Option<(PoolKey, Bucket)> {
         let bucket = *self.by_level_id.get(&row.rule)?;
         let key = PoolKey {
             rule: bucket.id,

@@ -276,6 +276,11 @@ impl Peers {
         self.has_urgent_message |= !message.is_request();
     }
 
+    /// Sends the queued messages with the next flush, even under load.
+    pub(crate) fn skip_batching(&mut self) {
+        self.has_urgent_message = true;
+    }
+
     fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
         batch.wants_probe_echo = true;

@@ -8,7 +8,7 @@ use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
 
 use super::PoolKey;
 use super::backlog::Backlog;
-use super::holder::PoolReportingState;
+use super::holder::{PoolReportingState, apply_new_level};
 use super::ledger::{ArbiterClusterView, PoolLedger};
 use super::message::PoolReport;
 use crate::counters::Counters;
@@ -251,9 +251,16 @@ impl PoolLeases {
         let (registers, mut messages) = (registers(cx.counters, key), Vec::new());
         ledger.load(registers, cx.now.wall);
         let timer = ledger.allocate_leases(view, cx.now, &mut messages);
-        let is_urgent = ledger.take_level_push_due(cx.peers.reply_timeout(), cx.now.wall);
-        let horizon = REPLICATED_REFILL_TIME_MIN * u32::from(!is_urgent && !cx.peers.is_leaving);
+        let is_needed = ledger.is_level_needed_by_holders(view.cluster);
+        let is_urgent = ledger.take_level_push_due(cx.peers.reply_timeout(), cx.now.wall)
+            || is_needed && ledger.is_saved_level_misleading(view.cluster, cx.now.wall);
+        let horizon =
+            REPLICATED_REFILL_TIME_MIN * u32::from(!is_urgent && !is_needed && !cx.peers.is_leaving);
+        let saved_level = ledger.balance.saved_level;
         ledger.save_bucket_level(registers, horizon, cx.now.wall);
+        if ledger.balance.saved_level != saved_level {
+            apply_new_level(cx.counters, key, cx.now.wall);
+        }
         self.must_push_bucket_levels |= is_urgent;
         self.ledgers.set_timer(key, timer);
         for (node, message) in messages {

@@ -1,5 +1,7 @@
 //! This node as a holder of token buckets and concurrency limits: decides when to report, and to which node.
 
+use weir_rules::UnixMillis;
+
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send_lease_message};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
@@ -30,6 +32,15 @@ pub(crate) enum PoolReviewTrigger {
     PoolChanged,
     Tick,
     Timer,
+}
+
+/// Applies a new replicated level to the pool of `key`, if this node has one.
+pub(crate) fn apply_new_level(counters: &Counters, key: PoolKey, now: UnixMillis) {
+    counters.pools().with_pool(key, None, |pool, sharing| {
+        if sharing.is_shared() {
+            pool.handle_new_level(registers(counters, key), sharing, now);
+        }
+    });
 }
 
 impl PoolLeases {
@@ -129,6 +140,9 @@ impl PoolLeases {
             .set_timer(key, timer.map(|after| cx.now.monotonic.saturating_add(after)));
         let report = report?;
         send_lease_message(cx.peers, arbiter, key, LeaseMessage::PoolReport(report));
+        if trigger == PoolReviewTrigger::PoolChanged && pool.has_uncharged_costs_near_limit(sharing) {
+            cx.peers.skip_batching();
+        }
         Some(report.serial)
     }
 

@@ -11,7 +11,7 @@
 
 pub(crate) mod arbiter;
 mod backlog;
-mod holder;
+pub(crate) mod holder;
 mod key;
 pub(crate) mod ledger;
 mod message;

@@ -302,6 +302,9 @@ impl PoolRequest {
                     entry.pool.return_capacity(cost, sharing);
                 } else if is_granted && !has_holds {
                     entry.pool.settle_hold(cost, cost, sharing);
+                    if ticket > 0 {
+                        entry.pool.confirm_grant(sharing);
+                    }
                 }
             });
         }
@@ -351,14 +354,17 @@ impl Permit {
         self.0.push(Box::new(request));
     }
 
-    /// Marks the request as admitted: its tokens are spent, and the permit keeps only its slots.
-    pub(crate) fn commit_tokens(&mut self) {
+    /// Marks the request as admitted: its tokens are spent, and the permit keeps only its slots. Returns whether replication
+    /// must be woken.
+    pub(crate) fn commit_tokens(&mut self) -> bool {
+        let mut wakes = false;
         self.0.retain(|request| {
             let is_bucket = request.pool.shape.is_bucket();
             if is_bucket {
-                request.finish(true);
+                wakes |= request.finish(true);
             }
             !is_bucket
         });
+        wakes
     }
 }

@@ -46,7 +46,7 @@ impl PoolLedger {
         self.entries.iter().any(is_outdated)
     }
 
-    pub(super) fn has_unused_leases(&self, cluster: Cluster<'_>) -> bool {
+    pub(crate) fn has_unused_leases(&self, cluster: Cluster<'_>) -> bool {
         cluster
             .responsive()
             .any(|node| self.unused_lease_of(node, cluster) > 0)

@@ -7,6 +7,7 @@ use weir_rules::UnixMillis;
 use super::{Pool, PoolSharing, ReportUrgency};
 use crate::lease::pool::message::{PoolGrant, PoolReport, REPORTED_IDLE_MILLIS_MAX};
 use crate::lease::window::size;
+use crate::table::register::Registers;
 
 /// The time after which an idle node returns to the implicit lease of a bucket, or asks again to return to that of slots.
 const LEASE_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -348,6 +349,46 @@ impl Pool {
             self.schedule_report(ReportUrgency::Now);
         }
         self.cap_unused_lease(0);
+    }
+
+    /// Returns whether the client's next response may depend on costs that the arbiter has yet to charge.
+    pub(crate) fn has_uncharged_costs_near_limit(&self, sharing: PoolSharing) -> bool {
+        self.shape.is_bucket()
+            && self.spent() != self.charged_tokens
+            && self.balance.is_near_limit(self.shape, sharing.node_count)
+    }
+
+    /// Reports at once that a request has spent the tokens that it waited for, if other nodes have leases. Until then the
+    /// replicated level lacks those tokens, so it could hide from them that the client is near its limit.
+    pub(crate) fn confirm_grant(&mut self, sharing: PoolSharing) {
+        if self.has_held_lease() {
+            self.report_costs(size::implicit_lease(self.shape.capacity, sharing.node_count) > 0);
+        }
+    }
+
+    /// Handles a new replicated level, which supersedes the arbiter's last reply if this node can spend or has unreported
+    /// tokens. Near the limit, it reports those at once.
+    pub(crate) fn handle_new_level(
+        &mut self,
+        registers: Registers<'_>,
+        sharing: PoolSharing,
+        now: UnixMillis,
+    ) {
+        let is_unreported = self.needs_report(true);
+        if is_unreported
+            || self
+                .held_lease
+                .as_ref()
+                .is_none_or(|lease| lease.unused_lease > 0)
+        {
+            self.arbiter_replied_at = None;
+        }
+        if is_unreported {
+            self.load(registers, sharing, now);
+            if self.balance.is_near_limit(self.shape, sharing.node_count) {
+                self.schedule_report(ReportUrgency::Now);
+            }
+        }
     }
 
     /// Resets the held lease after a change of arbiter. The grants of the previous arbiter no longer apply.

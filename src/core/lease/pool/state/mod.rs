@@ -21,6 +21,8 @@ use account::HeldPoolLease;
 pub(crate) const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// The maximum number of requests that wait for one key: as many as a node has connections.
 const WAITERS_PER_POOL_MAX: usize = 1 << 16;
+/// A bucket's lease of up to this size is low after every request, so it is renewed with the tick.
+const SMALL_LEASE_MAX: u64 = 2;
 
 /// The cluster parameters that determine how a pool is shared between nodes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -170,6 +172,10 @@ impl Pool {
     /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
     pub(crate) fn try_take(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
         self.serve_waiters(sharing, now);
+        if sharing.is_shared() && !self.balance.has_headroom(self.shape, sharing.node_count) {
+            // Like the implicit lease, an explicit one ends here, because only the arbiter knows the exact level.
+            self.cap_unused_lease(0);
+        }
         self.waiters.len() == 0 && self.take_if_fits(cost, sharing, now)
     }
 
@@ -309,12 +315,9 @@ impl Pool {
         } else if sharing.is_shared() {
             // Unreported costs are lost if this node stalls or crashes.
             self.open_held_lease(sharing);
-            let is_urgent = self.uncharged_usage() > self.shape.unreported_tokens_max();
-            self.schedule_report(if is_urgent {
-                ReportUrgency::Now
-            } else {
-                ReportUrgency::NextTick
-            });
+            let is_urgent = self.uncharged_usage() > self.shape.unreported_tokens_max()
+                || self.balance.is_near_limit(self.shape, sharing.node_count);
+            self.report_costs(is_urgent);
         }
     }
 
@@ -405,12 +408,13 @@ impl Pool {
         {
             true
         } else {
+            let small_lease_max = SMALL_LEASE_MAX * u64::from(self.shape.is_bucket());
             let (implicit, account) = (self.implicit_lease(sharing), self.open_held_lease(sharing));
             let fits = account.unused_lease() >= cost;
             if fits {
                 account.consume(cost);
                 let is_low = 2 * account.unused_lease() <= implicit;
-                if is_low && implicit > 0 && account.may_keep_unused() {
+                if is_low && implicit > small_lease_max && account.may_keep_unused() {
                     self.schedule_report(ReportUrgency::Now);
                 } else if self.shape.is_bucket() {
                     self.schedule_report(ReportUrgency::NextTick);
@@ -456,6 +460,14 @@ impl Pool {
             self.open_held_lease(sharing);
             self.schedule_report(ReportUrgency::Now);
         }
+    }
+
+    fn report_costs(&mut self, is_urgent: bool) {
+        self.schedule_report(if is_urgent {
+            ReportUrgency::Now
+        } else {
+            ReportUrgency::NextTick
+        });
     }
 
     fn schedule_report(&mut self, urgency: ReportUrgency) {

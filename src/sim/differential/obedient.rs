@@ -1,0 +1,230 @@
+//! The promise to a client that obeys its headers (docs/reliability.md): it is never denied, and gets 90% of its limit.
+//!
+//! Such a client sends one request at a time, and stops when `Remaining` is 0.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use weir_core::decide::{Charge, Outcome, SyncAction, WaitLimits};
+use weir_core::{Algorithm, Hits, SyncMode};
+
+use super::model::{Limit, LimitType};
+use super::run::{client_key, format_limits};
+use super::scenario::{CLUSTER_FORMED_AT, HOUR, MS, Rule, SECOND, pick};
+use crate::cluster::network::LinkConfig;
+use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
+use crate::requests::request::{Request, UpstreamExchange};
+use crate::tests::seed_count;
+use crate::world::config::{BoundedWorldConfig, WorldConfig};
+use crate::world::state::World;
+
+const ROUND_TRIP: Duration = Duration::from_micros(500);
+const STEP: Duration = Duration::from_micros(250);
+const CLIENT_COUNT: usize = 12;
+/// The default of `bounded.wait`.
+const ALLOWANCE_WAIT: Duration = Duration::from_millis(22);
+
+/// How a load balancer spreads the requests of a client.
+#[derive(Clone, Copy, Debug)]
+enum Routing {
+    Random,
+    RoundRobin,
+    /// One request for each node, and the rest for the last, which therefore hears least of the others.
+    EachThenOne,
+    /// One request for each node, then almost the rest for the last, and then the others again.
+    LateReturn,
+}
+
+#[derive(Debug)]
+struct Client {
+    routing: Routing,
+    first_node: usize,
+    /// The time from a response to the next request. The shortest is a round trip each to the upstream and the client.
+    pause: Duration,
+    next_request_at: Option<Duration>,
+    last_node: usize,
+    /// Whether the last response waits until its count is sent, as it does in the proxy.
+    awaits_push: bool,
+    remaining: Vec<u64>,
+}
+
+impl Client {
+    fn new(now: Duration, nodes: usize, rng: &mut SmallRng) -> Self {
+        use Routing::{EachThenOne, LateReturn, Random, RoundRobin};
+        Self {
+            routing: pick(rng, &[Random, Random, RoundRobin, EachThenOne, LateReturn]),
+            first_node: rng.random_range(0..nodes),
+            pause: pick(rng, &[2, 2, 4, 10, 30]) * ROUND_TRIP,
+            next_request_at: Some(now + rng.random_range(0..300) * MS),
+            last_node: 0,
+            awaits_push: false,
+            remaining: Vec::new(),
+        }
+    }
+
+    /// Sends the next request if it is time to.
+    fn poll(&mut self, world: &mut World, id: usize, limit: u64, rng: &mut SmallRng) {
+        self.awaits_push &= world.nodes[self.last_node].replication.has_due();
+        if self.awaits_push {
+            self.next_request_at = self.next_request_at.max(Some(world.now() + STEP + ROUND_TRIP));
+        }
+        if self.next_request_at.take_if(|at| *at <= world.now()).is_some() {
+            self.last_node = self.next_node(world.nodes.len(), limit, rng);
+            send_request(world, self.last_node, id);
+        }
+    }
+
+    fn next_node(&self, nodes: usize, limit: u64, rng: &mut SmallRng) -> usize {
+        let sent = self.remaining.len();
+        let offset = match self.routing {
+            Routing::Random => rng.random_range(0..nodes),
+            Routing::RoundRobin => sent,
+            Routing::LateReturn if sent as u64 + 2 >= limit => sent,
+            Routing::EachThenOne | Routing::LateReturn => sent.min(nodes - 1),
+        };
+        (self.first_node + offset) % nodes
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Setup {
+    mode: SyncMode,
+    limit: Limit,
+    nodes: usize,
+    /// Whether other clients send so much that the nodes batch their counts.
+    is_busy: bool,
+}
+
+impl Setup {
+    fn start_cluster(self, seed: u64) -> World {
+        let limits = format_limits(&Rule::new(self.limit), self.limit);
+        let mut rule = weir_core::Rule::new(format!("r{seed}"), [limits[0].parse().unwrap()]);
+        if self.limit.kind == LimitType::Sliding {
+            rule.options.algorithm = Algorithm::Sliding;
+        }
+        let config = WorldConfig {
+            link: LinkConfig {
+                delay: ROUND_TRIP / 2,
+                jitter: ROUND_TRIP / 50,
+                ..LinkConfig::default()
+            },
+            // A window begins, and the nodes take their shares, before the first request.
+            starts_at: DEFAULT_WALL_CLOCK_ORIGIN.plus(HOUR - CLUSTER_FORMED_AT / 2),
+            bounded: (self.mode == SyncMode::Bounded).then(BoundedWorldConfig::default),
+            judge: false,
+            max_keys: 1 << 15,
+            ..WorldConfig::quiet(self.nodes, vec![rule], self.mode)
+        };
+        let mut world = World::new(config, seed);
+        world.set_confirmation_patience(WaitLimits::CAP);
+        world.run_until(CLUSTER_FORMED_AT).unwrap();
+        world
+    }
+
+    /// Runs the clients until each has stopped, and returns those to which the promise was broken.
+    fn run(self, seed: u64) -> Vec<String> {
+        let (mut world, rng) = (self.start_cluster(seed), &mut SmallRng::seed_from_u64(seed));
+        let start = world.now() + 300 * MS;
+        let new_client = |id| (id, Client::new(start, self.nodes, rng));
+        let mut clients: BTreeMap<_, _> = (0..CLIENT_COUNT).map(new_client).collect();
+        let (mut failures, mut other_clients) = (Vec::new(), CLIENT_COUNT..);
+        while !clients.is_empty() {
+            if self.is_busy && world.now() < start + SECOND / 4 {
+                let id = other_clients.next().unwrap();
+                send_request(&mut world, id % self.nodes, id);
+            }
+            for (id, client) in &mut clients {
+                client.poll(&mut world, *id, self.limit.size, rng);
+            }
+            world.run_until(world.now() + STEP).unwrap();
+            for (id, at, decision) in std::mem::take(&mut world.waits.decisions) {
+                let Some(client) = clients.get_mut(&id) else {
+                    continue;
+                };
+                let remaining = decision.windows[0].remaining;
+                client.remaining.push(remaining);
+                client.awaits_push = decision.due == SyncAction::Await;
+                client.next_request_at = Some(at + client.pause);
+                let (is_denied, sent) = (
+                    decision.outcome != Outcome::Admitted,
+                    client.remaining.len() as u64,
+                );
+                if is_denied || remaining == 0 && 10 * sent < 9 * self.limit.size {
+                    client
+                        .remaining
+                        .drain(..client.remaining.len().saturating_sub(12));
+                    failures.push(format!(
+                        "seed {seed}, {self:?}: {:?} request {sent} of {client:?}",
+                        decision.outcome
+                    ));
+                }
+                // A slow client never empties a bucket with a fast refill.
+                if is_denied || remaining == 0 || sent > 4 * self.limit.size {
+                    clients.remove(&id);
+                }
+            }
+        }
+        failures
+    }
+}
+
+fn send_request(world: &mut World, node: usize, client: usize) {
+    let charge = Charge {
+        rule: 0,
+        key: client_key(client as u64),
+        hits: Hits::ONE,
+    };
+    let exchange = UpstreamExchange {
+        request_id: Some(client),
+        ..UpstreamExchange::default()
+    };
+    let request = Request::with_one_charge(charge, ALLOWANCE_WAIT);
+    world.start_request(node, request, exchange).unwrap();
+}
+
+fn assert_promise_holds(mode: SyncMode, kinds: &[(LimitType, Duration)]) {
+    let seeds = 0..seed_count(200);
+    let failures = Vec::from_iter(seeds.clone().flat_map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let (kind, period) = pick(rng, kinds);
+        let size = pick(rng, &[1, 2, 3, 5, 8, 10, 10, 12, 16, 20, 20, 40, 100, 500]);
+        let setup = Setup {
+            mode,
+            limit: Limit { kind, size, period },
+            nodes: pick(rng, &[3, 3, 4, 5, 6, 8, 10, 10]),
+            is_busy: seed % 3 == 0,
+        };
+        setup.run(seed)
+    }));
+    assert!(
+        failures.is_empty(),
+        "{} of {} clients:\n{}",
+        failures.len(),
+        seeds.count() * CLIENT_COUNT,
+        failures[..failures.len().min(20)].join("\n")
+    );
+}
+
+#[test]
+fn a_window_never_denies_a_client_that_stops_at_zero() {
+    assert_promise_holds(
+        SyncMode::Gossip,
+        &[(LimitType::Fixed, HOUR), (LimitType::Sliding, HOUR)],
+    );
+}
+
+#[test]
+fn a_bucket_never_denies_a_client_that_stops_at_zero() {
+    let rates = [(10, HOUR), (1, SECOND), (5, SECOND), (20, SECOND), (100, SECOND)];
+    assert_promise_holds(
+        SyncMode::Gossip,
+        &rates.map(|(rate, period)| (LimitType::Bucket(rate), period)),
+    );
+}
+
+#[test]
+fn bounded_mode_never_denies_a_client_that_stops_at_zero() {
+    assert_promise_holds(SyncMode::Bounded, &[(LimitType::Fixed, HOUR)]);
+}
