@@ -230,6 +230,11 @@ fn read_limits(
             "rule `{name}` is in bounded mode, which divides one limit for all clients into allowances: add a plan for this client"
         )));
     }
+    if limiter.changes_apply_after(name, now).is_some() {
+        return Err(AdminError::Conflict(format!(
+            "a window of rule `{name}` stays in bounded mode until it ends: retry then, or first run `weir mode gossip --now`"
+        )));
+    }
     let tracked = family.last_seen_tier(limiter, key, now);
     let tiers = tracked.map_or_else(|| family.members.clone(), |tier| vec![tier]);
     let is_enforced_by = |tiers: &[(usize, &Rule)], limit: WindowLimit| {

@@ -174,11 +174,11 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
     }
 }
 
-/// Returns the hits admitted by this node and the hits admitted by its peers. In bounded mode, they are summed from `counts`,
-/// because the row's totals also include granted and lost tokens.
+/// Returns the hits admitted by this node and the hits admitted by its peers. If the window is or was bounded, they are summed
+/// from `counts`, because the row's totals also include granted and lost tokens.
 pub(crate) fn local_and_peer_hits(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
-    if !row.bounded || counts.is_empty() {
-        return (row.own, row.peers);
+    if counts.is_empty() || !row.bounded && counts.iter().all(|count| count.granted == 0) {
+        return (row.own.saturating_sub(row.outstanding), row.peers);
     }
     let sum = |local| {
         let counts = counts.iter().filter(|count| count.is_own == local);

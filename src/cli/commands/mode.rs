@@ -7,7 +7,7 @@ use super::status;
 use crate::args::ModeArgs;
 use crate::output::print;
 
-const SUSPENSION_NOTICE: &str = "Current bounded windows have given up their guarantee: until they end, bursts can exceed the limit.\n\
+const SUSPENSION_NOTICE: &str = "Current bounded windows have given up their guarantee: they continue in gossip mode.\n\
                                  Rules with their own `mode`, and nodes of 0.5.0 or older, are not affected.\n";
 
 /// Prints the cluster's sync mode, or switches it through the node at `--admin` and prints how many nodes acknowledged it and

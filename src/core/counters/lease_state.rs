@@ -25,8 +25,10 @@ pub(crate) struct LeasedRow {
 
 impl LeasedRow {
     pub(crate) fn cluster_hits(&self) -> u64 {
-        let peer_hits = self.view.peers.max(self.lease.peer_hits);
-        self.view.own.saturating_add(peer_hits)
+        match self.lease.peer_hits {
+            0 => self.view.total(),
+            reported => self.view.own.saturating_add(reported.max(self.view.peers)),
+        }
     }
 
     /// Returns the hits that remain of the limit.

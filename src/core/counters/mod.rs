@@ -3,9 +3,11 @@
 //! - `lease_state`: the lease parameters of all rows, and the lease of one row.
 //! - `bucket_levels`: stores the balance of a pool's token bucket in the table.
 //! - `shortfalls`: the bounded rows that deny below their limit.
+//! - `granted_tokens`: the part of the counts of bounded rows that is no hits.
 //! - `released`: the public API methods that forward to the table.
 
 mod bucket_levels;
+mod granted_tokens;
 pub(crate) mod lease_state;
 mod released;
 mod shortfalls;
@@ -19,6 +21,7 @@ use crate::decide::WaitQueues;
 use crate::gossip::heartbeat::Heartbeat;
 use crate::lease::pool::Pools;
 use crate::table::CounterTable;
+use granted_tokens::GrantedTokens;
 use shortfalls::AllowanceShortfalls;
 
 /// The counter table of a node, with its pools, client records, waiting requests and lease parameters.
@@ -31,6 +34,7 @@ pub struct Counters {
     wait_queues: Arc<WaitQueues>,
     lease_params: LeaseParams,
     allowance_shortfalls: Box<AllowanceShortfalls>,
+    granted_tokens: Box<GrantedTokens>,
     heartbeat: Heartbeat,
 }
 
@@ -60,6 +64,7 @@ impl Counters {
             wait_queues: waiting,
             lease_params: LeaseParams::default(),
             allowance_shortfalls: Box::default(),
+            granted_tokens: Box::default(),
             heartbeat: Heartbeat::default(),
         }
     }
@@ -71,6 +76,10 @@ impl Counters {
 
     pub(crate) fn allowance_shortfalls(&self) -> &AllowanceShortfalls {
         &self.allowance_shortfalls
+    }
+
+    pub(crate) fn granted_tokens(&self) -> &GrantedTokens {
+        &self.granted_tokens
     }
 
     pub(crate) fn client_store(&self) -> &ClientStore {

@@ -37,6 +37,11 @@ impl AllowanceShortfalls {
         Some(*denied > limit.max(EXCUSED_DENIALS_MIN))
     }
 
+    /// Returns the hits that the cluster has admitted in `row`, if it is exhausted.
+    pub(crate) fn admitted_hits(&self, row: RowRef) -> Option<u64> {
+        self.lock().admitted_hits.get(&row).copied()
+    }
+
     pub(crate) fn set_admitted_hits(&self, row: RowRef, hits: u64) {
         self.lock().admitted_hits.insert(row, hits);
     }

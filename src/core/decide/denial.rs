@@ -71,10 +71,11 @@ pub(crate) fn build_denial(
             }
             FitResult::Denied(reason) => {
                 tokens_help = false;
-                // Without a share, the usage of the window is unknown and all of it counts as used.
+                // Tokens that no node can grant count as used. Without a share, that may be all of them.
                 let is_unknown = reason == DenialReason::Limit
                     && view.quota.mode == SyncMode::Bounded
-                    && !counters.has_share(view.window.start);
+                    && !counters.has_share(view.window.start)
+                    && view.fits_admitted_hits(counters);
                 Some(if is_unknown { DenialReason::NoShare } else { reason })
             }
         };
@@ -278,6 +279,15 @@ impl<'a> WindowView<'a> {
         let carried = check.carried_hits(self.quota, counters, self.window, self.now);
         let spent = counters.settled_hits(&row).saturating_sub(earlier) + carried;
         earlier > 0 && spent + u64::from(check.charge.hits.get()) <= self.quota.limit
+    }
+
+    /// Returns whether a bounded row is full only because of missing tokens: its admitted hits leave room for the request.
+    fn fits_admitted_hits(&self, counters: &Counters) -> bool {
+        let admitted = self
+            .row
+            .and_then(|row| counters.allowance_shortfalls().admitted_hits(row));
+        let admitted = admitted.unwrap_or(self.counts.total());
+        admitted.saturating_add(self.check.charge.hits.get().into()) <= self.quota.limit
     }
 
     fn reason_without_tokens(&self, counters: &Counters) -> DenialReason {

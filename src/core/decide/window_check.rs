@@ -111,9 +111,6 @@ impl WindowCheck<'_> {
     /// in the fallback mode, if one is configured.
     #[inline(always)]
     pub(crate) fn try_take(&self, counters: &Counters, taking: CountMode, now: UnixMillis) -> CheckResult {
-        if self.entry.is_suspended_at(now) {
-            return self.try_count_without_tokens(counters, taking, now, SyncMode::Gossip);
-        }
         let result = self.try_count_in_mode(counters, taking, now, None);
         match result {
             CheckResult::Rejected {
@@ -215,12 +212,9 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// Returns the mode that replaces bounded mode in `window`, if it is suspended or this replica has no share of it.
+    /// Returns the mode that replaces bounded mode in `window`, if this replica has no share of it.
     #[cold]
     pub(crate) fn fallback_mode(&self, counters: &Counters, window: Window) -> Option<SyncMode> {
-        if self.entry.schedule.is_suspended(window.start) {
-            return Some(SyncMode::Gossip);
-        }
         let mode = self.entry.on_failure.no_share_policy.fallback();
         mode.filter(|_| !counters.has_share(window.start))
     }

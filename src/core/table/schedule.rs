@@ -130,10 +130,14 @@ impl PolicySchedule {
         next
     }
 
-    /// Returns whether the window that starts at `start` is bounded, but decided from the replicated counts. It cannot simply
-    /// move to gossip mode, because its rows count granted tokens as consumed.
+    /// Returns whether the window that starts at `start` began in bounded mode, and has given up its guarantee.
     pub(crate) fn is_suspended(&self, start: UnixMillis) -> bool {
-        start < self.suspended_before && self.policy_at(start).is_bounded_mode()
+        start < self.suspended_before && self.scheduled_policy_at(start).is_bounded_mode()
+    }
+
+    /// Returns the time after which windows have the policy that was last set.
+    pub(crate) fn newest_policy_starts_after(&self) -> UnixMillis {
+        self.newest_policy_starts_after
     }
 
     /// Returns the mode that was last set.
@@ -141,9 +145,21 @@ impl PolicySchedule {
         self.newest_policy.mode
     }
 
-    /// Returns the policy of the window that starts at `start`.
+    /// Returns the policy of the window that starts at `start`. A suspended window follows every change at once, like any window
+    /// in gossip mode, but cannot return to bounded mode.
     #[inline]
     pub(crate) fn policy_at(&self, start: UnixMillis) -> WindowPolicy {
+        if self.is_suspended(start) {
+            return WindowPolicy {
+                mode: self.newest_policy.mode.min(SyncMode::Gossip),
+                ..self.newest_policy
+            };
+        }
+        self.scheduled_policy_at(start)
+    }
+
+    #[inline]
+    fn scheduled_policy_at(&self, start: UnixMillis) -> WindowPolicy {
         if start > self.newest_policy_starts_after {
             self.newest_policy
         } else {
@@ -167,7 +183,7 @@ impl PolicySchedule {
         let mut next = self.clone();
         next.earlier_policies
             .retain(|earlier| earlier.applies_until < from);
-        let previous = self.policy_at(from);
+        let previous = self.scheduled_policy_at(from);
         if previous != policy {
             next.earlier_policies.push(EarlierPolicy {
                 policy: previous,

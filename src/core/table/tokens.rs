@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use arc_swap::ArcSwap;
 use crossbeam_queue::ArrayQueue;
-use weir_rules::{KeyHash, RowKey, UnixMillis, Window};
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::counter_table::CounterTable;
 use super::view::{RowRef, RowView};
@@ -132,12 +132,6 @@ impl CounterTable {
     /// Returns the time before which all suspended windows have started.
     pub(crate) fn suspended_before(&self) -> UnixMillis {
         self.policies.suspended_before()
-    }
-
-    /// Returns whether the window of `key` is bounded, but decided from the replicated counts.
-    pub(crate) fn is_suspended(&self, key: &RowKey) -> bool {
-        self.policies
-            .has_schedule_matching(key.rule, |it| it.is_suspended(key.window.start))
     }
 
     /// Applies `allowance` to the rows created before this replica had a share of the windows that start at `start`, and wakes

@@ -57,7 +57,11 @@ impl NodeParts {
         let configured = self.limiter.configured_rule(&rule.name);
         let mode = rule.mode_in(self.limiter.mode());
         let since = set.map_or(self.reload_stats.loaded_at(), |change| change.at);
-        let pending = change.filter(|it| mode == SyncMode::Bounded && self.is_change_pending(rule, it));
+        let from = change.and_then(|change| match mode {
+            SyncMode::Bounded => change.from.filter(|_| self.is_change_pending(rule, change)),
+            // A window that began in bounded mode keeps its limit.
+            _ => self.limiter.changes_apply_after(&rule.name, self.now()),
+        });
         let unaware = change.map(|change| peers_without_change(&members, &rule.name, change));
         RuleView {
             name: rule.name.clone(),
@@ -71,7 +75,7 @@ impl NodeParts {
             windows: window_strings(&rule.windows),
             source: set.map_or(RuleSource::Configuration, |_| RuleSource::Live),
             since: Some(rfc3339(since)),
-            from: pending.and_then(|change| change.from.map(rfc3339)),
+            from: from.map(rfc3339),
             change: set.map(|change| ChangeView {
                 version: change.change_count(),
                 by_node: change.by.to_string(),

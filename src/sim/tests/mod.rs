@@ -6,6 +6,7 @@ mod bursts;
 mod capacity;
 mod changes;
 mod floods;
+mod leaving_bounded_mode;
 mod levels;
 mod logins;
 mod pools;

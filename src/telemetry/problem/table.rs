@@ -265,7 +265,7 @@ impl Problem {
             Self::GuaranteeSuspended { rules } => finding!(
                 Note,
                 "guarantee-suspended",
-                "bursts can exceed the current windows of {rules}, because of `weir mode gossip --now`",
+                "the current windows of {rules} are in gossip mode, so a fault can exceed their limits, because of `weir mode gossip --now`",
                 "no action needed; this finding clears when those windows end",
             ),
             Self::LimitExceeded {

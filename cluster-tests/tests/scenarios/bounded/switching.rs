@@ -121,3 +121,32 @@ async fn allowance_that_a_crash_has_lost_is_reported_after_the_node_is_back() {
     await_finding(&cluster, "allowance-lost", false).await;
     assert_gets_rest_of_limit(&cluster, "honest").await;
 }
+
+#[tokio::test]
+async fn commands_say_that_a_bounded_window_delays_them_and_apply_after_an_immediate_switch() {
+    let mut cluster = start("bounded", 1).await;
+    cluster.add_node().await_ready().await;
+    cluster.await_formed().await;
+    assert_eq!(send(&cluster, "acme", 3).await, 3);
+    let set_client_limit = ["limits", "set", "default", "30/year", "--client", "acme"];
+
+    weir(&cluster, &["mode", "gossip"]).await;
+    let delayed = weir(&cluster, &["limits", "set", "default", "20/year"]).await;
+    assert!(
+        delayed.contains("active for windows that start after"),
+        "{delayed}"
+    );
+    let refused = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &set_client_limit).await;
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("stays in bounded mode"),
+        "{refused:?}"
+    );
+
+    weir(&cluster, &["mode", "gossip", "--now"]).await;
+    await_finding(&cluster, "guarantee-suspended", true).await;
+    assert_eq!(send(&cluster, "acme", 40).await, 20);
+    weir(&cluster, &set_client_limit).await;
+    assert_eq!(send(&cluster, "acme", 40).await, 30);
+    weir(&cluster, &["limits", "reset", "default", "acme"]).await;
+    assert_eq!(send(&cluster, "acme", 40).await, 60);
+}

@@ -156,6 +156,7 @@ impl TokenTransfers {
             return;
         };
         counters.allowance_shortfalls().remove_row(row);
+        counters.granted_tokens().remove_row(row);
         self.stats.exhausted -= u64::from(transfers.is_exhausted());
         if let Some(at) = transfers.retry_at() {
             self.retry_schedule.remove(&(at, row));
@@ -328,7 +329,7 @@ impl TokenTransfers {
 
     /// Recomputes the hits that peers are known to have admitted in `row`, and stores them for rate limit decisions.
     ///
-    /// Granted tokens are subtracted, because the local count already includes them. The local count and the peers' hits then
+    /// Granted tokens are subtracted in every mode, because the counts include them. The local count and the peers' hits then
     /// add up to the cluster's total. If no peer has tokens left, all tokens that this replica does not hold count as admitted,
     /// so that requests are denied without waiting.
     pub(crate) fn recompute_peer_hits(&self, context: KnownState<'_>, row: RowRef) {
@@ -344,12 +345,10 @@ impl TokenTransfers {
         let Some((transfers, view)) = transfers.zip(context.counters.view(row)) else {
             return context.counters.store_peers(row, sum);
         };
-        let Some(limit) = view.limit.filter(|_| view.bounded) else {
-            return context.counters.store_peers(row, sum);
-        };
         let given = transfers.total_granted();
+        context.counters.granted_tokens().set(row, given);
         let shortfalls = context.counters.allowance_shortfalls();
-        if transfers.is_exhausted() && !context.counters.is_suspended(&view.key) {
+        if let Some(limit) = view.limit.filter(|_| view.bounded && transfers.is_exhausted()) {
             let gone = limit.saturating_sub(view.allowance.max(view.own));
             let shown = sum.saturating_sub(given).max(gone);
             shortfalls.set_admitted_hits(row, transfers.admitted_hits(view.own, sum));

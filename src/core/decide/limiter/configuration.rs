@@ -87,8 +87,8 @@ impl Limiter {
         });
     }
 
-    /// Gives up the guarantee of the bounded windows that start before `time`, except for rules with their own mode. Requests
-    /// in those windows are decided from the replicated counts, without tokens or leases. The caller then wakes replication.
+    /// Gives up the guarantee of the bounded windows that start before `time`, except for rules with their own mode. Those
+    /// windows continue in gossip mode. The caller then wakes replication.
     #[doc(hidden)]
     pub fn suspend_guarantee_before(&self, time: UnixMillis) {
         self.update_rule_table(|_, table| table.with_suspension_before(time));
@@ -99,6 +99,21 @@ impl Limiter {
     #[must_use]
     pub fn suspended_rules(&self, now: UnixMillis) -> Vec<String> {
         self.rules_with_window(|entry| entry.is_suspended_at(now))
+    }
+
+    /// If the rule `name` has a current window in bounded mode, returns the time after which its windows have the limit and the
+    /// mode that were last set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes_apply_after(&self, name: &str, now: UnixMillis) -> Option<UnixMillis> {
+        let table = self.table.load();
+        let (index, _) = table.rules.iter().find(|(_, rule)| rule.name == name)?;
+        let bounded = table.windows(index).iter().filter(|entry| {
+            entry.schedule.policy_at(entry.period.window_at(now).start).mode == SyncMode::Bounded
+        });
+        bounded
+            .map(|entry| entry.schedule.newest_policy_starts_after())
+            .max()
     }
 
     /// Returns the names of the bounded rules that have recently denied a client below its limit, in a current window.
@@ -131,7 +146,6 @@ impl Limiter {
                 let start = entry.period.window_at(now).start;
                 if entry.schedule.policy_at(start).mode == SyncMode::Bounded
                     && entry.on_failure.no_share_policy.fallback().is_none()
-                    && !entry.schedule.is_suspended(start)
                     && !self.counters.has_share(start)
                 {
                     windows.push((rule.name.clone(), entry.period));

@@ -64,17 +64,8 @@ impl CompiledWindow {
     }
 
     /// Returns whether the window that contains `now` is [suspended](PolicySchedule::is_suspended).
-    #[inline]
     pub(crate) fn is_suspended_at(&self, now: UnixMillis) -> bool {
-        self.schedule.suspended_before.0 > 0 && self.schedule.is_suspended(self.start_at(now))
-    }
-
-    #[cold]
-    fn start_at(&self, now: UnixMillis) -> UnixMillis {
-        let cached = self.cached_window_at(now);
-        cached
-            .map_or_else(|| self.period.window_at(now), |(window, _)| window)
-            .start
+        self.schedule.is_suspended(self.period.window_at(now).start)
     }
 
     /// Returns the ID of the rows that requests count in when they are admitted.

@@ -42,7 +42,7 @@ impl Replication {
                 self.queue_previous_window_row(&view, now);
                 if !view.bounded {
                     self.leases.handle_new_hits(&self.counters, row, &view, true, now);
-                } else if !self.counters.is_suspended(&view.key) {
+                } else {
                     let (transfers, known) = self.borrow_transfers();
                     transfers.prefetch_tokens(known, row, &view, now);
                 }

@@ -49,7 +49,10 @@ fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
 
 fn lease_usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage {
     LeaseUsage {
-        effective_limit: leased.effective_limit,
+        effective_limit: leased
+            .effective_limit
+            .saturating_add(counters.granted_tokens().get(row))
+            .min(COUNT_MAX),
         local_hits: leased.view.own,
         demand: counters.waiting().demand(row, leased.unused_lease_hits()),
     }
@@ -154,7 +157,9 @@ impl WindowLeases {
             holding.retransmissions = 0;
             let lease = Lease {
                 ceiling: holding.held_lease.ceiling(),
-                peer_hits: grant.other_nodes_hits,
+                peer_hits: grant
+                    .other_nodes_hits
+                    .saturating_sub(cx.counters.granted_tokens().get(row)),
             };
             cx.counters.set_lease(row, lease);
             let own = cx.counters.view(row).map_or(0, |view| view.own);

@@ -160,7 +160,8 @@ impl RowCounts {
     /// Returns these counts with the peers' hits raised to the total that the arbiter has reported.
     #[inline]
     pub(crate) fn with_arbiter_total(mut self) -> Self {
-        if let Some(lease) = self.packed_lease() {
+        // Zero is no report: granted tokens can make the peers' hits negative.
+        if let Some(lease) = self.packed_lease().filter(|lease| lease.peer_hits > 0) {
             self.peers = self.peers.max(lease.peer_hits.cast_signed());
         }
         self
