@@ -105,7 +105,7 @@ impl Counters {
         self.record_node_fault(UnixMillis(self.lease_params.last_node_fault_at.load(Relaxed)).minus(step));
     }
 
-    /// Returns whether a node has just fallen silent or resumed. Its leases may then be unavailable, and the requests that it
+    /// Returns whether a node has just fallen silent, begun to lag or resumed. Its leases may then be unavailable, and the requests that it
     /// delayed arrive at once, so a denial does not show that the client exceeded its limit.
     pub(crate) fn is_recovering_from_fault(&self, now: UnixMillis) -> bool {
         let at = UnixMillis(self.lease_params.last_node_fault_at.load(Relaxed));

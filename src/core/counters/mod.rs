@@ -49,7 +49,7 @@ struct LeaseParams {
     batches_hits_below_half_limit: AtomicBool,
     /// When a wait for a lease last timed out, in Unix milliseconds.
     last_wait_timeout_at: AtomicU64,
-    /// When a node last fell silent or resumed after a stall, in Unix milliseconds.
+    /// When a node last fell silent, began to lag or resumed after a stall, in Unix milliseconds.
     last_node_fault_at: AtomicU64,
 }
 

@@ -33,6 +33,9 @@ impl Leases {
         }
         let condition = self.stall_detector.health(now.monotonic);
         if condition == NodeHealth::Lagging {
+            if self.peers.is_local_node_ready() {
+                known.counters.record_node_fault(now.wall);
+            }
             self.health.record_lag(now.wall);
         }
         // A departing node announces that it lags, so all peers replace it at once and none waits for it.

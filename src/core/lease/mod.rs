@@ -152,7 +152,10 @@ impl Leases {
         }
         let is_behind = self.stall_detector.is_draining_socket(now.monotonic)
             || self.stall_detector.health(now.monotonic) == NodeHealth::Lagging;
-        if frame.sender_health == Some(NodeHealth::Recovering)
+        if frame
+            .sender_health
+            .is_some_and(|health| health != NodeHealth::Ready)
+            && !frame.is_sender_leaving
             && now.monotonic >= FIRST_CONTACT_TIME
             && self
                 .peers

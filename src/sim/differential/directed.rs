@@ -130,3 +130,24 @@ fn the_hits_that_a_client_inherits_in_a_full_table_cause_no_ban() {
     assert!(replies.iter().any(|reply| reply.kind == ReplyKind::Denied(0)));
     assert!(replies.iter().all(|reply| reply.kind != ReplyKind::Banned));
 }
+
+#[test]
+fn a_slow_node_with_a_slot_of_an_abuser_does_not_stop_its_ban() {
+    let mut scenario = Scenario::three_nodes(Situation::SlowNode, &[2], LimitType::Concurrency, 5);
+    scenario.situation_interval.end = SITUATION_STARTS_AT + 20 * SECOND;
+    scenario.rules[0].ban_duration = Some(600 * SECOND);
+    scenario.add_burst(0, 2, SITUATION_STARTS_AT - SECOND);
+    scenario.arrivals.truncate(2);
+    for step in 0..30 {
+        scenario.add_burst(
+            0,
+            step as usize % 2,
+            SITUATION_STARTS_AT + 8 * SECOND + step * 100 * MS,
+        );
+    }
+    scenario.assert_guarantees();
+    assert_eq!(
+        simulate(&scenario).replies.last().unwrap().kind,
+        ReplyKind::Banned
+    );
+}

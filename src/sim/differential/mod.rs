@@ -89,6 +89,7 @@ const RARE_COMBINED_SEEDS: &[u64] = &[
     811_426, // holds end under another arbiter during a partition
     823_848, // a recall overtakes the grants for requests with mixed costs
     824_369, // an idle node's former concurrency limit starts a ledger
+    902_528, // the slots of a crashed node count on a restarted arbiter
 ];
 
 fn seeds() -> Range<u64> {

@@ -302,9 +302,8 @@ impl StageRunner<'_> {
                 } else {
                     pool.denial_reason()
                 };
-                self.plan.may_be_denied_early = claim.status().has_unconfirmed_slots
-                    || self.state.lease_enforcement == LeaseEnforcement::TimedOut
-                        && claim.status().available_capacity >= pool.cost(&charge);
+                self.plan.may_be_denied_early = self.state.lease_enforcement == LeaseEnforcement::TimedOut
+                    && claim.status().available_capacity >= pool.cost(&charge);
                 self.deny_by_pool(state, reason)
             }
             RequestState::Waiting(retry) => {

@@ -190,6 +190,10 @@ impl Peers {
         self.links.values().all(Link::is_local_health_acked)
     }
 
+    pub(crate) fn is_local_node_ready(&self) -> bool {
+        self.local_health == NodeHealth::Ready && !self.has_legacy_peers
+    }
+
     /// Returns whether this node has announced that it is lagging.
     pub(crate) fn is_local_node_lagging(&self) -> bool {
         self.local_health == NodeHealth::Lagging

@@ -148,6 +148,10 @@ impl PoolLeases {
 
     pub(crate) fn handle_grant(&mut self, cx: &mut LeaseContext<'_>, key: PoolKey, grant: &PoolGrant) {
         let apply = |pool: &mut Pool, sharing| {
+            if !pool.shape().is_bucket() && grant.nanos_to_full > 0 {
+                // Only the arbiter may have noticed that a node with slots has fallen silent.
+                cx.counters.record_node_fault(cx.now.wall);
+            }
             pool.merge_level(registers(cx.counters, key), cx.now.wall);
             pool.handle_grant(grant, sharing, cx.now.wall)
         };

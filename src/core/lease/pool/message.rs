@@ -110,7 +110,7 @@ pub(crate) struct PoolGrant {
     /// The tokens spent by the recipient that the bucket level in this grant already includes.
     pub(crate) charged_tokens: i64,
     /// The bucket level, expressed as the nanoseconds until the bucket is full. Held tokens are not included.
-    /// For a concurrency limit, the slots that count for slow or silent nodes; always zero up to 0.5.0.
+    /// For a concurrency limit, the slots that still count for silent nodes; 0.6.0 adds those of slow nodes, and 0.5.0 sends zero.
     pub(crate) nanos_to_full: u64,
     /// For a concurrency limit, the slots in use on other nodes. For a bucket, the nanoseconds of refill needed for held tokens
     /// and for the other nodes' queued requests that are served before the recipient's queue is empty.

@@ -33,8 +33,6 @@ pub(crate) struct PoolStatus {
     pub(crate) slots_used: u64,
     /// Whether a bucket would have tokens for the requested cost if its holds were refunded.
     pub(crate) fits_without_holds: bool,
-    /// Whether slots count as used although their requests may have ended.
-    pub(crate) has_unconfirmed_slots: bool,
 }
 
 /// How a request proceeds if this node has no slot or token for it.
@@ -159,7 +157,6 @@ fn pool_status(pool: &Pool, cost: u64, sharing: PoolSharing, now: UnixMillis) ->
         cost_fits_at: now.plus(pool.retry_after(cost)),
         slots_used: pool.slots_used(),
         fits_without_holds: pool.fits_without_holds(cost),
-        has_unconfirmed_slots: pool.has_unconfirmed_slots && sharing.is_shared(),
     }
 }
 

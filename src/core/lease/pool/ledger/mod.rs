@@ -364,8 +364,7 @@ impl PoolLedger {
         messages: &mut Messages,
     ) {
         let cluster = view.cluster;
-        let unconfirmed_slots =
-            (!self.shape.is_bucket()).then(|| self.leased_to(cluster.lagging_nodes, view));
+        let silent_slots = (!self.shape.is_bucket()).then(|| self.leased_to(&[], view));
         let (shape, available) = (self.shape, free);
         let implicit = size::implicit_lease(shape.capacity, cluster.node_count);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
@@ -393,7 +392,7 @@ impl PoolLedger {
                 term: entry.report.term,
                 granted_total: entry.granted_total,
                 charged_tokens: entry.charged_tokens,
-                nanos_to_full: unconfirmed_slots.unwrap_or(nanos_to_full),
+                nanos_to_full: silent_slots.unwrap_or(nanos_to_full),
                 used_by_others: if shape.is_bucket() {
                     held
                 } else {

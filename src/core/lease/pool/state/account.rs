@@ -247,7 +247,6 @@ impl Pool {
                 (grant.acknowledged_serial, grant.may_keep_unused);
             (self.charged_tokens, self.used_by_others, self.arbiter_replied_at) =
                 (grant.charged_tokens, grant.used_by_others, Some(now));
-            self.has_unconfirmed_slots = !is_bucket && grant.nanos_to_full > 0;
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
         let is_closed = (grant.is_lease_closed || is_bucket && implicit == 0) && is_latest;

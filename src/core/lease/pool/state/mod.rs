@@ -86,8 +86,6 @@ pub(crate) struct Pool {
     pub(crate) is_authoritative: bool,
     /// The slots in use on other nodes, according to the arbiter's last reply.
     used_by_others: u64,
-    /// Whether that reply counted slots of slow or silent nodes, whose requests may have ended.
-    pub(super) has_unconfirmed_slots: bool,
     arbiter_replied_at: Option<UnixMillis>,
     /// The explicit lease; `None` under an implicit lease.
     held_lease: Option<HeldPoolLease>,
