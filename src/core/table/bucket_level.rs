@@ -106,6 +106,21 @@ impl Registers<'_> {
         })
     }
 
+    /// Returns whether the bucket lacks tokens by a level that does not state its rate, and no later level does.
+    pub(crate) fn has_unlabeled_level(self, now: UnixMillis) -> bool {
+        let mut classes = self.counters.level_length_classes().classes_in_use(now);
+        classes.any(|class| {
+            let levels = class.windows(now).into_iter();
+            let mut levels = levels.map(|window| (window, self.read(CompanionKind::BucketLevel, window)));
+            levels
+                .find(|(_, value)| *value > 0)
+                .is_some_and(|(window, value)| {
+                    bucket_full_at(window, value) > now
+                        && self.rate_label(window, value >> TIME_BITS).is_none()
+                })
+        })
+    }
+
     /// Converts the `stored` time until the bucket is full to `scale`, keeping the missing tokens and adding no debt.
     fn convert_refill_time(
         self,

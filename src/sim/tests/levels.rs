@@ -308,3 +308,21 @@ fn a_level_of_0_5_0_is_kept_unless_it_is_an_impossible_debt() {
         assert_eq!(new.send_burst(30, 1, ZERO_DURATION), tokens, "{cost}, {limit}");
     }
 }
+
+#[test]
+fn a_level_of_0_5_0_keeps_its_tokens_when_the_rate_changes_later() {
+    for limit in ["100/hour burst 20", "1/hour burst 20"] {
+        let [mut old, mut new] = [1, 3].map(|nodes| Cluster::new((nodes, 1), &["10/hour burst 20"]));
+        old.send_requests(0, 8);
+        let mut rows = old.world.nodes[0].snapshot(old.world.now());
+        rows.retain(|row| row.key.rule.to_string().starts_with(LEVEL_ROW_PREFIX));
+        rows.iter_mut().for_each(|row| row.subject = None);
+        new.inject(&Fault::Leave { node: 0 });
+        let now = new.world.nodes[1].now(new.world.now());
+        assert_eq!(new.world.nodes[1].replication.restore(&rows, now), 1);
+        new.run_for(6 * SECOND);
+        new.set_limits(&[limit]);
+        new.run_for(2 * SECOND);
+        assert_eq!(new.send_burst(30, 1, ZERO_DURATION), 12, "{limit}");
+    }
+}

@@ -145,6 +145,10 @@ impl Leases {
                 let mut balance = registers.load_balance(bucket.shape, now.wall);
                 if balance.needs_new_epoch {
                     registers.save_balance(&mut balance, bucket.shape, Duration::ZERO, now.wall);
+                } else if registers.has_unlabeled_level(now.wall) {
+                    // After a change of the rate, the meaning of a level of 0.5.0 would be lost.
+                    let scale = bucket.shape.level_scale();
+                    registers.lower_bucket_level(balance.full_at(bucket.shape), scale, now.wall);
                 }
             }
         }

@@ -121,30 +121,24 @@ impl BucketShapes {
         self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
-    pub(crate) fn has_new_modes(&self, old: &Self) -> bool {
+    /// Returns whether a bucket of `old` has another mode or shape now.
+    pub(crate) fn has_changed_buckets(&self, old: &Self) -> bool {
+        let has_changed = |new: &Bucket, old: &Bucket| (new.mode, new.shape) != (old.mode, old.shape);
         self.buckets
             .iter()
-            .any(|(id, bucket)| old.buckets.get(id).is_some_and(|old| old.mode != bucket.mode))
+            .any(|(id, bucket)| old.buckets.get(id).is_some_and(|old| has_changed(bucket, old)))
     }
 
-    /// Converts the levels of the buckets whose shape has changed since `old`. A shared bucket is converted only if this node
-    /// `arbitrates` its key.
-    pub(crate) fn convert_reshaped_bucket_levels(
+    /// Converts the levels of the clients whose own limit has changed since `old`. A shared bucket is converted only if this
+    /// node `arbitrates` its key.
+    pub(crate) fn convert_client_levels(
         &self,
         old: &Self,
         counters: &Counters,
         arbitrates: impl Fn(KeyHash) -> bool,
         now: UnixMillis,
     ) {
-        let mut keys =
-            BTreeSet::from_iter(self.client_shapes.keys().chain(old.client_shapes.keys()).copied());
-        for (&rule, bucket) in self.buckets.iter() {
-            let previous = old.buckets.get(&rule);
-            if previous.is_some_and(|previous| previous.shape != bucket.shape) {
-                let saved = bucket.saved_keys(counters);
-                keys.extend(saved.into_iter().map(|key| PoolKey { rule, key }));
-            }
-        }
+        let keys = BTreeSet::from_iter(self.client_shapes.keys().chain(old.client_shapes.keys()).copied());
         for key in keys {
             let shapes = old.get(key).zip(self.get(key)).filter(|(from, to)| from != to);
             let Some(((from, to), bucket)) = shapes.zip(self.buckets.get(&key.rule)) else {

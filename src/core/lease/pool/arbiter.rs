@@ -117,7 +117,7 @@ impl PoolLeases {
             self.ledgers
                 .retain(|key| self.bucket_shapes.mode(*key) != Some(SyncMode::Local));
             let arbitrates = |key| cx.peers.arbiter(key) == LOCAL;
-            shapes.convert_reshaped_bucket_levels(&self.bucket_shapes, cx.counters, arbitrates, cx.now.wall);
+            shapes.convert_client_levels(&self.bucket_shapes, cx.counters, arbitrates, cx.now.wall);
             for key in self.ledgers.keys() {
                 if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.get(key))
                     && ledger.shape != shape
@@ -135,8 +135,8 @@ impl PoolLeases {
                 // The holders of the new bucket may have copied levels from another ID.
                 self.taken_over_at = Some(cx.now.monotonic);
             }
-            if shapes.has_new_modes(&self.bucket_shapes) {
-                // In local mode, a sweep has seen only this node's own levels.
+            if shapes.has_changed_buckets(&self.bucket_shapes) {
+                // Idle buckets must refill at the new rate. And in local mode, a sweep has seen only this node's own levels.
                 rewrites.restart_sweep(cx.now);
             }
             self.bucket_shapes = shapes;
