@@ -45,7 +45,9 @@ impl Layer {
                 let problem = format!("more than {ADDRESS_FILES_MAX} address files");
                 return Err(ConfigError::new(node.origin.clone(), problem, "merge some of them").into());
             }
-            let file = AddressFile::parse(path, &read(Path::new(path), ADDRESS_FILE_BYTES_MAX)?)?;
+            let text = read(Path::new(path), ADDRESS_FILE_BYTES_MAX)?;
+            let file = AddressFile::parse(path, &text)?;
+            self.warnings.extend(AddressFile::cut_off_warning(path, &text));
             files.addresses.insert(path.to_owned(), file.into());
         }
         let denials = rules.iter().flat_map(|rule| children(rule, "denied"));

@@ -111,6 +111,32 @@ fn invalid_settings_are_errors_and_ineffective_ones_are_warnings() {
 }
 
 #[test]
+fn an_address_range_that_seems_cut_off_loads_with_a_warning() {
+    for (range, is_reported) in [
+        ("203.0.113.0/2", true),
+        ("2001:db8::/3", true),
+        ("fd12:3456::/8", true),
+        ("0.0.0.0/0", false),
+        ("224.0.0.0/4", false),
+        ("10.1.2.3/8", false),
+        ("192.168.1.1/24", false),
+        ("fc00::/7", false),
+        ("2001:db8::1/32", false),
+    ] {
+        let mut layer = Layer::from_yaml("w.yaml", "limits: {deny: 'addresses:a'}").unwrap();
+        layer.load_rule_files(|_, _| Ok(format!("::1\n{range}"))).unwrap();
+        let address = range.split('/').next().unwrap().parse().unwrap();
+        assert!(layer.rule_files.addresses["a"].contains(address), "{range}");
+        let mut warnings = layer.warnings.iter().map(ToString::to_string);
+        assert_eq!(
+            warnings.any(|it| it.starts_with("a:2:1: the range")),
+            is_reported,
+            "{range}"
+        );
+    }
+}
+
+#[test]
 fn an_address_file_is_rejected_if_it_is_blank_ambiguous_or_too_long() {
     for line in [
         "::1;::2",
@@ -127,17 +153,6 @@ fn an_address_file_is_rejected_if_it_is_blank_ambiguous_or_too_long() {
             .to_string();
         assert!(error.starts_with("a:2:1: invalid address"), "{error}");
     }
-    for line in ["203.0.113.0/2", "10.1.0.0/1", "2001:db8::/4", "2001:db8::1/12"] {
-        let error = AddressFile::parse("a", &format!("::1\n{line}"))
-            .unwrap_err()
-            .to_string();
-        assert!(error.starts_with("a:2:1: the range"), "{error}");
-    }
-    AddressFile::parse(
-        "a",
-        "0.0.0.0/0\n224.0.0.0/4\n10.1.2.3/8\nfc00::/7\n2001:db8::1/32",
-    )
-    .unwrap();
     AddressFile::parse("a", " \n").unwrap_err();
     AddressFile::parse("a", "# none").unwrap();
     AddressFile::parse("a", &"::1\n".repeat(100_000)).unwrap();

@@ -58,17 +58,6 @@ impl AddressFile {
                     "write one address, CIDR range or `FIRST-LAST` per line, and start other text with `#`",
                 ));
             };
-            if is_cut_off(line) {
-                let problem = format!(
-                    "the range `{}` seems to be cut off",
-                    sanitize_for_message(line.trim())
-                );
-                return Err(error(
-                    number,
-                    problem,
-                    "download the file again, or write the first address of the range",
-                ));
-            }
             ranges.extend(found);
             if ranges.len() > RANGES_MAX {
                 return Err(error(
@@ -87,6 +76,22 @@ impl AddressFile {
             digest: encode_hex(&hash.finalize()),
             networks: ranges.into_iter().collect(),
         })
+    }
+
+    /// Warns about the first range in `text` that seems to be cut off. It is valid, and may be meant.
+    pub(crate) fn cut_off_warning(path: &str, text: &str) -> Option<ConfigError> {
+        let (range, line) = text.lines().zip(1..).find(|(line, _)| is_cut_off(line))?;
+        let origin = Origin::File {
+            file: path.into(),
+            line,
+            column: 1,
+        };
+        let problem = format!(
+            "the range `{}` seems to be cut off, and covers a large part of all addresses",
+            sanitize_for_message(range.trim())
+        );
+        let remedy = "download the file again, or write the first address of the range";
+        Some(ConfigError::new(origin, problem, remedy))
     }
 
     /// Returns whether the file lists `address`.
