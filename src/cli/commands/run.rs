@@ -62,7 +62,7 @@ pub(crate) fn exit_code(ending: ShutdownOutcome) -> ExitCode {
 /// Extracts the configuration, and frees the syntax tree, which is larger. Also logs settings that have no effect, and
 /// differences from Kong.
 fn into_config(loaded: LoadedConfig) -> Config {
-    for warning in loaded.config.warnings(&loaded.layer) {
+    for warning in loaded.config.startup_warnings(&loaded.layer) {
         weir_telemetry::log::warn!(%warning, "configuration may not work as intended");
     }
     for finding in &loaded.kong_conversion_warnings {

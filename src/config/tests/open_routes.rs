@@ -128,6 +128,39 @@ fn a_route_that_is_public_on_purpose_or_takes_nothing_gets_no_warning() {
 }
 
 #[test]
+fn only_routes_whose_hosts_overlap_are_compared() {
+    for (protected, open, count) in [
+        ("[a.test, b.test]", "[b.test, c.test]", 1),
+        ("['*.test']", "[b.test]", 1),
+        ("[b.test]", "[c.test, '*.test']", 1),
+        ("[a.test]", "[b.test]", 0),
+    ] {
+        let found = warnings(
+            &format!("hosts: {protected}, {API}"),
+            &format!("hosts: {open}, priority: 1"),
+            "",
+        );
+        assert_eq!(found.len(), count, "{open}: {found:?}");
+    }
+}
+
+#[test]
+fn a_start_reports_only_the_bypass_that_needs_no_search() {
+    for (open, count) in [("priority: 1", 1), ("path_regex: '.*'", 0)] {
+        let yaml = format!(
+            "node_id: a\nupstreams: [{{name: app, targets: 'http://h:1'}}]\nrouting: {{tolerant_upstreams: true}}\n\
+             routes: [{{name: p, upstream: app, {API}}}, {{name: o, upstream: app, {open}}}]"
+        );
+        let (config, layer) = (
+            Config::from_yaml("w", &yaml).unwrap(),
+            Layer::from_yaml("w", &yaml).unwrap(),
+        );
+        assert_eq!(config.warnings(&layer).len(), 1);
+        assert_eq!(config.startup_warnings(&layer).len(), count);
+    }
+}
+
+#[test]
 fn two_open_routes_do_not_hide_each_other() {
     let found = warnings(
         API,

@@ -55,6 +55,17 @@ impl Config {
     /// source positions.
     #[must_use]
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
+        self.warnings_with(layer, open_routes::check)
+    }
+
+    /// Like [`Config::warnings`], but without the search for open routes, which must not delay a start or a reload.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn startup_warnings(&self, layer: &Layer) -> Vec<ConfigError> {
+        self.warnings_with(layer, precedence::check)
+    }
+
+    fn warnings_with(&self, layer: &Layer, check_access: fn(&Self, &mut Warnings<'_>)) -> Vec<ConfigError> {
         let mut warnings = Warnings {
             source: layer,
             is_wanted: |_| true,
@@ -79,7 +90,7 @@ impl Config {
         }
         headers::check_rules(self, &mut warnings);
         headers::check_routing(self, &mut warnings);
-        open_routes::check(self, &mut warnings);
+        check_access(self, &mut warnings);
         spellings::check(self, &mut warnings);
         deployment::check(self, &mut warnings);
         unused::check(self, &mut warnings);

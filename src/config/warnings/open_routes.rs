@@ -1,12 +1,13 @@
 //! Warns about a route that takes requests from a protected route, and lacks its access rules.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
+use std::ops::Bound;
 
 use http::Method;
 use weir_rules::RuleScope;
 
 use super::Warnings;
-use super::precedence::{has_access_rules, overlaps};
+use super::precedence::has_access_rules;
 use super::probe::{MatchOfRoute, Prober, Sample};
 use super::rules::applies_to;
 use super::spellings::{lacks, reaches_upstream_of, rejects};
@@ -14,7 +15,7 @@ use crate::text::scalars::sanitize_for_message;
 use crate::tree::Node;
 use crate::{Config, HostMatch, PathMatch, RouteConfig, RouteMatch, RuleDefinition};
 
-/// The maximum number of pairs of matches that are compared, to keep the start of a node with many routes fast.
+/// The maximum number of pairs of matches that are compared.
 const COMPARISONS_MAX: usize = 25_000_000;
 /// The number of groups in which a protected route looks for its equals.
 const SHARED_GROUPS_MAX: usize = 64;
@@ -32,6 +33,13 @@ struct Check<'c> {
     denylists: Vec<&'c RuleDefinition>,
 }
 
+/// Matches with the same protection, so that a route which has it too needs only one comparison.
+type Group<'c> = Vec<MatchOfRoute<'c>>;
+
+/// The matches of protected routes, by their entry of [`host_keys`], and then by the start of their paths in lowercase.
+#[derive(Default)]
+struct ProtectedMatches<'c>(BTreeMap<Option<&'c str>, BTreeMap<String, Vec<Group<'c>>>>);
+
 /// An access rule that a route lacks.
 enum Gap<'c> {
     Setting(&'static str),
@@ -41,24 +49,23 @@ enum Gap<'c> {
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let check = Check::new(config, &warnings.source.root);
-    let groups = check.protected_matches();
+    let all = check.protected_matches();
     let mut comparisons = 0;
     for (index, route) in config.routes.iter().enumerate() {
-        if groups.is_empty() || !reaches_upstream_of(config, route, route) || check.is_declared_public(index)
-        {
+        if !reaches_upstream_of(config, route, route) || check.is_declared_public(index) {
             continue;
         }
         let key = format!("routes[{index}]");
-        let protected = groups
-            .iter()
-            .filter(|group| check.gap(index, group[0].0).is_some());
         for one in route
             .matches
             .iter()
             .filter(|one| check.may_take_requests((route, one)))
         {
-            comparisons += protected.clone().map(Vec::len).sum::<usize>() + groups.len();
-            if comparisons > COMPARISONS_MAX || check.prober.is_exhausted() {
+            let mut protected = all.near((route, one));
+            comparisons += protected.len();
+            protected.retain(|group| check.gap(index, group[0].0).is_some());
+            comparisons += protected.iter().map(|group| group.len()).sum::<usize>();
+            if comparisons > COMPARISONS_MAX || (check.prober.is_exhausted() && !protected.is_empty()) {
                 let problem =
                     "too many routes to compare: this and later ones may take requests from protected routes";
                 return warnings.add(
@@ -68,7 +75,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                 );
             }
             if let Some((sample, victim, gap)) = protected
-                .clone()
+                .into_iter()
                 .flatten()
                 .find_map(|other| check.find_bypass(index, one, *other))
             {
@@ -118,8 +125,7 @@ impl<'c> Check<'c> {
         has_access_rules(route) || blocks || self.denylists.iter().any(|rule| applies_to(&rule.scope, route))
     }
 
-    /// Returns the matches of protected routes. The routes of a group have the same protection, so most need no comparison.
-    fn protected_matches(&self) -> Vec<Vec<MatchOfRoute<'c>>> {
+    fn protected_matches(&self) -> ProtectedMatches<'c> {
         let protection = |route: &'c RouteConfig| {
             let terms = &route.terms;
             let denylists = Vec::from_iter(self.denylists.iter().map(|rule| applies_to(&rule.scope, route)));
@@ -133,19 +139,22 @@ impl<'c> Check<'c> {
                 denylists,
             )
         };
-        let mut groups: Vec<(_, Vec<_>)> = Vec::new();
+        let mut all = ProtectedMatches::default();
         for route in self.config.routes.iter().filter(|route| self.is_protected(route)) {
-            let (own, matches) = (protection(route), route.matches.iter().map(|one| (route, one)));
-            match groups
-                .iter_mut()
-                .take(SHARED_GROUPS_MAX)
-                .find(|(known, _)| *known == own)
-            {
-                Some((_, group)) => group.extend(matches),
-                None => groups.push((own, matches.collect())),
+            let own = protection(route);
+            for host in host_keys(route) {
+                for one in &route.matches {
+                    let start = one.path.literal_start().to_ascii_lowercase();
+                    let groups = all.0.entry(host).or_default().entry(start).or_default();
+                    let mut shared = groups.iter_mut().take(SHARED_GROUPS_MAX);
+                    match shared.find(|group| protection(group[0].0) == own) {
+                        Some(group) => group.push((route, one)),
+                        None => groups.push(vec![(route, one)]),
+                    }
+                }
             }
         }
-        groups.into_iter().map(|(_, group)| group).collect()
+        all
     }
 
     /// Returns whether the route at `index` has its own `key`, rather than the one of `all_routes` or none.
@@ -186,15 +195,7 @@ impl<'c> Check<'c> {
         other: MatchOfRoute<'_>,
     ) -> Option<(Sample, &'c RouteConfig, Gap<'c>)> {
         let route = &self.config.routes[index];
-        let mut starts = one
-            .path
-            .literal_start()
-            .bytes()
-            .zip(other.1.path.literal_start().bytes());
-        if !starts.all(|(a, b)| a.eq_ignore_ascii_case(&b))
-            || have_other_hosts(route, other.0)
-            || self.is_exception((route, one), other)
-        {
+        if self.is_exception((route, one), other) {
             return None;
         }
         let usual = [Method::GET, Method::POST, Method::DELETE];
@@ -310,6 +311,29 @@ impl<'c> Check<'c> {
     }
 }
 
+impl<'c> ProtectedMatches<'c> {
+    /// Returns the groups whose hosts and paths may overlap with those of a match.
+    fn near(&self, (route, one): MatchOfRoute<'c>) -> Vec<&Group<'c>> {
+        let (hosts, start) = (host_keys(route), one.path.literal_start().to_ascii_lowercase());
+        let tables = if hosts == [None] {
+            Vec::from_iter(self.0.values())
+        } else {
+            Vec::from_iter(hosts.iter().chain([&None]).filter_map(|host| self.0.get(host)))
+        };
+        let mut found = Vec::new();
+        for table in tables {
+            let shorter = start
+                .char_indices()
+                .filter_map(|(end, _)| table.get(&start[..end]));
+            let longer = table
+                .range::<str, _>((Bound::Included(&*start), Bound::Unbounded))
+                .map_while(|(other, groups)| other.starts_with(&start).then_some(groups));
+            found.extend(shorter.chain(longer).flatten());
+        }
+        found
+    }
+}
+
 impl Gap<'_> {
     /// Returns the end of the problem, and the remedy.
     fn describe(&self) -> (String, String) {
@@ -330,8 +354,15 @@ impl Gap<'_> {
     }
 }
 
-/// Returns whether both routes list only exact names, and none in common.
-fn have_other_hosts(route: &RouteConfig, other: &RouteConfig) -> bool {
-    let mut hosts = route.hosts.iter().chain(&other.hosts);
-    !overlaps(&route.hosts, &other.hosts) && hosts.all(|host| matches!(host, HostMatch::Exact(_)))
+/// Returns the hosts of `route` if all are exact names, or else a single `None`, which stands for any host.
+fn host_keys(route: &RouteConfig) -> Vec<Option<&str>> {
+    let names = Vec::from_iter(route.hosts.iter().map(|host| match host {
+        HostMatch::Exact(name) => Some(name.as_str()),
+        _ => None,
+    }));
+    if names.is_empty() || names.contains(&None) {
+        vec![None]
+    } else {
+        names
+    }
 }

@@ -1,5 +1,5 @@
 //! Finds protected routes that never match, because an open route with a higher `priority` takes all their requests. This is
-//! cheap enough for `weir status`, which also covers generated routes; `open_routes` has the complete check.
+//! cheap enough for a start and for `weir status`, which covers generated routes; `open_routes` has the complete check.
 
 use super::Warnings;
 use crate::Config;
@@ -50,11 +50,6 @@ fn is_unconditional(one: &RouteMatch) -> bool {
 /// Returns whether `outer` contains all of `inner`. An empty list means all values.
 fn includes<T: PartialEq>(outer: &[T], inner: &[T]) -> bool {
     outer.is_empty() || (!inner.is_empty() && inner.iter().all(|one| outer.contains(one)))
-}
-
-/// Returns whether the lists have a common value. An empty list means all values.
-pub(super) fn overlaps<T: PartialEq>(one: &[T], other: &[T]) -> bool {
-    one.is_empty() || other.is_empty() || one.iter().any(|it| other.contains(it))
 }
 
 fn includes_path(outer: &PathMatch, inner: &PathMatch) -> bool {

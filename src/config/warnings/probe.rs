@@ -10,7 +10,7 @@ use crate::request::routing::{MatchCandidate, MatchInput, Router};
 use crate::text::scalars::sanitize_for_message;
 use crate::{Config, HostMatch, PathMatch, RouteConfig, RouteMatch, UrlScheme, ValueMatch};
 
-/// The maximum number of lookups and automaton states for one check, to keep the start of a node with many routes fast.
+/// The maximum number of lookups and automaton states for one check.
 const STEPS_MAX: usize = 500_000;
 /// The cost of building the automata for a search.
 const STEPS_PER_SEARCH: usize = 16;
