@@ -77,6 +77,7 @@ impl PathTrie {
     }
 
     /// Returns whether paths under `directory` could match different routes. `directory` has no trailing slash.
+    #[inline]
     pub(super) fn matches_may_differ_under(&self, directory: &str) -> bool {
         let node = self.node(directory);
         let is_divided = |node: &TrieNode| {
@@ -88,6 +89,7 @@ impl PathTrie {
     }
 
     /// Returns the candidates with the condition `path`. All regular expressions share one list.
+    #[inline]
     pub(super) fn matches_at(&self, path: &PathMatch) -> Option<&[usize]> {
         Some(match path {
             PathMatch::Regex(_) => &self.regex_matches,
@@ -102,6 +104,7 @@ impl PathTrie {
     }
 
     /// Returns the node for `path`. An empty path selects the root.
+    #[inline]
     fn node(&self, path: &str) -> Option<&TrieNode> {
         let mut names = path.split('/').skip(1);
         names.try_fold(&self.root, |node, name| {

@@ -188,6 +188,7 @@ impl Router {
     }
 
     /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
+    #[inline]
     pub fn routes_may_differ_under(&self, request: &MatchInput<'_>, directory: &str) -> bool {
         let routes_differ_within = |table: &PathTrie| table.matches_may_differ_under(directory).then_some(0);
         let index = self.routes_by_listener.get(request.listener_index);
