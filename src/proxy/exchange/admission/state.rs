@@ -19,7 +19,7 @@ use weir_node::{AttemptResult, DecidedRequest, PendingDecision, PendingGossipFlu
 use weir_telemetry::clock::wall_clock;
 
 use super::deferred_cost::DeferredCharges;
-use super::templated;
+use super::{several_keys, templated};
 use crate::exchange::request::context::RequestContext;
 use crate::exchange::response::reply::{ClientResponse, ResponseOrigin};
 use crate::local_reply::{LlmError, Rejection};
@@ -137,7 +137,10 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
-        let charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
+        let mut charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
+        if plan.may_have_several_keys(subject) {
+            several_keys::put_exhausted_first(shared, &mut charges);
+        }
         for rule in shadowed {
             self.shadow_denying_rules.push(rule);
             let details = context.details(subject.caller.as_ref());
@@ -244,7 +247,9 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let decider = shared.decider();
         let mut by_headers = Charges::new();
-        for charge in charges {
+        for (index, charge) in charges.iter().enumerate() {
+            let own = several_keys::decision_for_key(decision, charges, index);
+            let decision = own.as_ref().unwrap_or(decision);
             if shared.metering.reads_llm_usage(charge.rule) {
                 let worker = context.connection.worker();
                 let new = || Box::new(ResponseCostMeter::new(&shared.metering, worker.index()));
@@ -254,10 +259,15 @@ impl<'c> RateLimitState<'c> {
             }
             self.costs.push(RuleCost::new(charge));
             let rule = shared.rules.get(charge.rule);
-            if rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
-                by_headers.push(*charge);
-            } else {
+            if !rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
                 decider.bill(find_same_rule_charge(metered, charge), decision, now);
+            } else if own.is_some() {
+                self.holds.push(HeldHits {
+                    reservation: decider.hold(&[*charge], metered, decision, now),
+                    is_enforced,
+                });
+            } else {
+                by_headers.push(*charge);
             }
         }
         if !by_headers.is_empty() {
@@ -330,10 +340,6 @@ impl<'c> RateLimitState<'c> {
         let decider = shared.decider();
         self.pending_count_announcement = decider.start_gossip_flush(decision.due);
         let decision = &*self.decision.insert(decision);
-        let narrowed = decision
-            .denier()
-            .and_then(|state| without_other_keys(shared, charges, state.rule));
-        let charges = narrowed.as_deref().unwrap_or(charges);
         let request = DecidedRequest {
             decision,
             charges,
@@ -536,22 +542,6 @@ impl<'c> RateLimitState<'c> {
     }
 }
 
-/// If the denying `rule` has charged several keys, returns `charges` with only one that is over its limit, to name that client.
-#[cold]
-fn without_other_keys(shared: &ProxyShared, charges: &[Charge], rule: usize) -> Option<Vec<Charge>> {
-    let of_rule = || charges.iter().filter(|it| it.rule == rule);
-    of_rule().nth(1)?;
-    let denied =
-        of_rule().find(|it| shared.limiter().peek(&[**it], wall_clock()).outcome != Outcome::Admitted)?;
-    Some(
-        charges
-            .iter()
-            .filter(|it| it.rule != rule || it.key == denied.key)
-            .copied()
-            .collect(),
-    )
-}
-
 /// Passes the upstream's status and headers to `meter`. If Weir generated the response itself, settles the meter's cost
 /// instead.
 #[cold]
@@ -596,7 +586,7 @@ fn counted_client(
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
     plan.for_each_identity(charges, subject, shared.hasher(), |charge, identity| {
-        if charge.rule == index && bytes_max > 0 {
+        if charge.rule == index && bytes_max > 0 && value.is_none() {
             let is_peer = matches!(identity, Identity::Ip(address) if *address == peer.address);
             let text = peer.address_text.to_str().ok();
             let known = text.filter(|text| is_peer && text.len() <= bytes_max);

@@ -5,7 +5,6 @@ use std::cell::{Cell, OnceCell};
 
 use http::{HeaderMap, Request, StatusCode};
 use weir_config::RuleDefinition;
-use weir_core::Rule;
 
 use super::{FieldError, FieldValue, Folding, readable_content_type};
 use crate::local_reply::Rejection;
@@ -38,20 +37,22 @@ impl BodySettings {
 /// The purpose for which a rule reads a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FieldUse {
-    /// To count or deny the request, which the rule with this index rejects if the field is unreadable.
-    Enforce(usize),
-    /// For a shadow rule, which treats an unreadable field as missing.
-    Shadow,
+    /// To count or deny the request.
+    Count {
+        /// The index of the rule, which rejects the request if the field is unreadable. A shadow rule treats it as missing.
+        enforcing_rule: Option<usize>,
+        /// Whether the rule reports usage. Different values are then unreadable, because a request has only one payer.
+        is_billed: bool,
+    },
     /// To exempt the request or to replace another limit, which requires a value that every upstream finds.
     Exempt,
 }
 
 impl FieldUse {
-    pub(crate) fn of(index: usize, rule: &Rule) -> Self {
-        if rule.options.shadow {
-            Self::Shadow
-        } else {
-            Self::Enforce(index)
+    pub(crate) fn of(index: usize, rule: &RuleDefinition) -> Self {
+        Self::Count {
+            enforcing_rule: (!rule.options.shadow).then_some(index),
+            is_billed: rule.reports_usage,
         }
     }
 }
@@ -115,16 +116,22 @@ impl<'r> BodyFields<'r> {
     pub(crate) fn get(&self, name: &str, folding: Folding, purpose: FieldUse) -> Option<&str> {
         let index = self.names.iter().position(|known| known == name)?;
         let field = &self.fields[index][folding as usize];
-        match field.found.get_or_init(|| self.read(name, folding)) {
-            Ok(found) if found.is_uncertain && purpose == FieldUse::Exempt => None,
-            Ok(found) => found.values.get(field.current.get()).map(String::as_str),
-            Err(error) => {
-                if let FieldUse::Enforce(rule) = purpose {
-                    self.failure.set(Some((index, rule, *error)));
-                }
-                None
+        let error = match (field.found.get_or_init(|| self.read(name, folding)), purpose) {
+            (Ok(found), FieldUse::Exempt) if found.is_uncertain => return None,
+            (Ok(found), FieldUse::Count { is_billed: true, .. }) if found.values.len() > 1 => {
+                FieldError::Conflict
             }
+            (Ok(found), _) => return found.values.get(field.current.get()).map(String::as_str),
+            (Err(error), _) => *error,
+        };
+        if let FieldUse::Count {
+            enforcing_rule: Some(rule),
+            ..
+        } = purpose
+        {
+            self.failure.set(Some((index, rule, error)));
         }
+        None
     }
 
     fn read(&self, name: &str, folding: Folding) -> Result<FieldValue, FieldError> {

@@ -51,7 +51,7 @@ pub enum FieldError {
     #[error("send one JSON object, not an array")]
     Batch,
     /// The field has too many values.
-    #[error("it is repeated too often in the body or the query")]
+    #[error("it has too many values in the body and the query, or an unencoded `;`")]
     Conflict,
     /// The field, or one that contains it, has another type.
     #[error("it must be one UTF-8 string, number or boolean, nested only in objects")]

@@ -318,6 +318,11 @@ impl ChargePlan {
         self.readings = Some(Box::new(ReadingPlans { all }));
     }
 
+    /// Returns whether one rule can charge `subject` under several keys.
+    pub(crate) fn may_have_several_keys(&self, subject: &RequestAttrs<'_>) -> bool {
+        self.readings.is_some() || subject.body_fields.is_some()
+    }
+
     /// Returns the headers whose values the rules must take from authentication, not from the client.
     #[inline]
     pub(crate) fn identity_headers(&self) -> &[HeaderName] {

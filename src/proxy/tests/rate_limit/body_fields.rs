@@ -203,6 +203,57 @@ async fn each_value_of_a_field_is_charged_once() {
 }
 
 #[tokio::test]
+async fn each_value_gets_its_own_hold_back() {
+    assert_responses(
+        "by: 'body:id', hits: {statuses: [401]}",
+        &[("/a?id=old", FORM, "id=new", 200, Some("5")); 7],
+    )
+    .await;
+    assert_responses(
+        "by: 'body:id', hits: {statuses: [200]}",
+        &[
+            ("/a", FORM, "id=a&id=b&id=c", 200, Some("4")),
+            ("/a", FORM, "id=a", 200, Some("3")),
+            ("/a", FORM, "id=b", 200, Some("3")),
+            ("/a", FORM, "id=c", 200, Some("3")),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_ban_falls_on_the_value_that_is_over_its_limit() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let rule = "{name: r, by: 'body:id', windows: 1/year, ban: {after: 1/year, for: 1h}}";
+    let gateway = Gateway::start(upstream.address, &format!("{ROUTES}\nrules: [{rule}]"));
+    for (query, body, status) in [("eve", "eve", 200), ("eve", "ann", 429), ("ann", "ann", 200)] {
+        let request = format!("POST /a?id={query} HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\nid={body}");
+        assert_eq!(
+            with_timeout(gateway.send_request(&request)).await.status(),
+            status
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_request_is_never_billed_twice() {
+    assert_responses(
+        "by: 'body:id', report: true",
+        &[
+            ("/a?id=bob", FORM, "id=ann", 400, None),
+            ("/a?id=ANN", FORM, "id=ann", 200, Some("4")),
+            ("/a?id=", FORM, "id=bob", 200, Some("4")),
+        ],
+    )
+    .await;
+    assert_responses(
+        "report: true, overrides: [{name: pro, for: 'body:plan=pro', windows: 9/year}]",
+        &[("/a?plan=free", FORM, "plan=pro", 400, None)],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn only_rules_on_failed_logins_ignore_accents() {
     for (hits, remaining) in [
         ("{statuses: [200, 401]}", "3"),
