@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use super::reference_tracker::{ObjectKey, ReferenceTracker};
-use super::route_gate::{RouteGate, Ticket};
+use super::route_gate::{ListOutcome, RouteGate, Ticket};
 use super::source::{FetchRequest, SourceEvent, WatchSource};
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
@@ -111,6 +111,7 @@ impl Store {
             }
             _ => {}
         }
+        let generation = self.spec_generation;
         let state = match change {
             SourceEvent::Listed(_) if source.kind.is_loaded_only_if_referenced() => {
                 self.reference_tracker
@@ -138,19 +139,14 @@ impl Store {
                 self.replace_source_objects(source, objects);
                 SourceState::Watching
             }
-            // A node that was never allowed to list the policies serves without them.
             SourceEvent::ListEnded(ticket) => {
-                let is_answered = matches!(state, SourceState::Watching | SourceState::Forbidden);
-                self.route_gate.record_list(source, is_answered.then_some(ticket));
+                let outcome = self.list_outcome(source, state);
+                self.route_gate.record_list(source, ticket, outcome);
                 state
             }
             // Removing a resource type deletes its objects first, so known objects show that it still exists.
             SourceEvent::ForbiddenOrNotInstalled => {
-                let has_objects = self
-                    .objects
-                    .iter(source.kind)
-                    .any(|(name, _)| source.covers(name));
-                let change = if has_objects && state.is_listed() {
+                let change = if self.has_objects(source) && state.is_listed() {
                     SourceEvent::Forbidden
                 } else {
                     SourceEvent::NotInstalled
@@ -178,7 +174,29 @@ impl Store {
             SourceEvent::Forbidden => SourceState::Forbidden,
         };
         self.sources.insert(source.clone(), state);
+        // Endpoints change all the time, and suit every version of a route.
+        if self.spec_generation != generation && source.kind != Kind::EndpointSlice {
+            self.route_gate.record_dependent_change();
+        }
         self.update_route_policy_state();
+    }
+
+    fn has_objects(&self, source: &WatchSource) -> bool {
+        self.objects
+            .iter(source.kind)
+            .any(|(name, _)| source.covers(name))
+    }
+
+    /// Returns the outcome of the list that has left `source` in `state`.
+    fn list_outcome(&self, source: &WatchSource, state: SourceState) -> ListOutcome {
+        match state {
+            // A node that was never allowed to list the policies serves without them.
+            SourceState::Watching | SourceState::Forbidden => ListOutcome::Answered,
+            _ if self.has_objects(source) => ListOutcome::Failed,
+            // So does one that knows of none, such as after the CRD was installed without a change of its role.
+            _ if self.forbidden.contains(source) => ListOutcome::Answered,
+            _ => ListOutcome::FailedWithoutPolicies,
+        }
     }
 
     /// Tells the translation whether it runs without a list of the `RoutePolicy` objects.

@@ -4,17 +4,25 @@ use super::*;
 
 const POLICY_KINDS: [Kind; 2] = [Kind::RoutePolicy, Kind::LimitPolicy];
 
-/// Starts a node. The receiver becomes true if it translates an object named `new` without a policy of `kind`.
+/// Starts a node. The receiver becomes true if it translates an object named `new` without the policy `keys` of `kind`.
 fn start_observed_node(options: Options, kind: Kind) -> (Node, watch::Receiver<bool>) {
     let (exposed, was_exposed) = watch::channel(false);
     let node = Node::with_translation(options, move |objects| {
         let has_new = |kind| objects.get(kind, &Name::new("shop", "new")).is_some();
-        if Kind::ALL.into_iter().any(has_new) && objects.iter(kind).next().is_none() {
+        if Kind::ALL.into_iter().any(has_new) && objects.iter(kind).all(|(name, _)| name.name != "keys") {
             exposed.send_replace(true);
         }
         Translation::default()
     });
     (node, was_exposed)
+}
+
+/// Makes all requests for `kind` fail with `status`, and waits until the node has noticed.
+async fn break_watch(server: &Server, kind: &'static str, status: u16) {
+    server.set_fault(kind, Fault::Status(status));
+    server.set_down(true);
+    server.set_down(false);
+    wait_until("the watch fails", || server.triggered_fault_count(kind) > 0).await;
 }
 
 #[tokio::test]
@@ -59,14 +67,12 @@ async fn only_new_and_changed_routes_wait_while_policies_cannot_be_listed() {
         (Kind::LimitPolicy, 503),
     ] {
         let server = Server::start().await;
+        let kind = policy.resource().kind;
         put_sample_objects(&server);
+        server.put_object(kind, "shop", "earlier", json!({}));
         let (node, was_exposed) = start_observed_node(controller_options(&server).await, policy);
         node.wait_for_sync(&server).await;
-        let kind = policy.resource().kind;
-        server.set_fault(kind, Fault::Status(status));
-        server.set_down(true);
-        server.set_down(false);
-        wait_until("the watch fails", || server.triggered_fault_count(kind) > 0).await;
+        break_watch(&server, kind, status).await;
         server.put_object(kind, "shop", "keys", json!({}));
         for route in ["new", "withdrawn", "a"] {
             server.put_object("HTTPRoute", "shop", route, json!({"spec": {"change": 1}}));
@@ -124,4 +130,20 @@ async fn the_first_translation_has_all_routes() {
     });
     node.wait_for_sync(&server).await;
     assert_eq!(*fewest_routes.borrow(), 2);
+}
+
+#[tokio::test]
+async fn a_cluster_without_policies_gets_its_routes_although_the_list_keeps_failing() {
+    for status in [403, 500] {
+        let server = Server::start().await;
+        server.set_fault("RoutePolicy", Fault::CrdNotInstalled);
+        let (node, _) = start_observed_node(controller_options(&server).await, Kind::RoutePolicy);
+        node.wait_for_sync(&server).await;
+        break_watch(&server, "RoutePolicy", status).await;
+        server.put_object("HTTPRoute", "shop", "new", json!({}));
+        wait_until("the route is served", || {
+            node.object_names(Kind::HttpRoute) == ["shop/new"]
+        })
+        .await;
+    }
 }
