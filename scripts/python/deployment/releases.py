@@ -58,6 +58,7 @@ def check(report: Report) -> None:
     _check_grace_period(report)
     _check_mode_notes(report)
     _check_hooks(report)
+    _check_ignored_findings(report)
     running = [found for found in chart(CHART, {"syncMode": "local"}) if not is_hook(found)]
     _workload(running, "Deployment")["spec"]["replicas"] = SCALED
     with Cluster(running) as cluster:
@@ -133,6 +134,21 @@ def _check_hooks(report: Report) -> None:
         "the Job needs little of a quota, and has the limits that it asks for", container(job)["resources"], wanted
     )
     report.check("the notes have the CRD step", f"-f {CHART.relative_to(root())}/crds/" in notes(values))
+
+
+def _check_ignored_findings(report: Report) -> None:
+    def ignored(values: dict[str, Any]) -> list[str]:
+        tests = (test["spec"]["containers"][0] for test in of_kind(chart(CHART, values), "Pod"))
+        variables = (one for test in tests for one in test.get("env", []))
+        return [one["value"] for one in variables if one["name"] == "WEIR_HELM_TEST_IGNORE"]
+
+    tenants = {"gatewayApi": {"enabled": True}}
+    rule = {"name": "tokens", "by": "ip", "windows": "1000/minute", "hits": {"usage": "tokens"}}
+    report.equal("without tenants, helm test ignores no finding", ignored({}), [])
+    wanted = ["policy-not-enforced,price-missing,cost-unreadable"]
+    report.equal("it ignores the findings of their policies", ignored(tenants), wanted)
+    own = ignored(tenants | {"config": {"rules": [rule]}})
+    report.equal("but none that the gateway's own rules can cause", own, ["policy-not-enforced"])
 
 
 def _check_autoscaling(report: Report, cluster: Cluster) -> None:

@@ -25,7 +25,9 @@ spec:
         - name: WEIR_ADMIN_TOKEN
           valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
         {{- if .Values.gatewayApi.enabled }}
-        - {name: WEIR_HELM_TEST_IGNORE, value: "policy-not-enforced,price-missing,cost-unreadable"}
+        {{- /* A finding about costs can concern the gateway's own rules, if one of them sets `hits`. */}}
+        - name: WEIR_HELM_TEST_IGNORE
+          value: policy-not-enforced{{ if not (contains "\"hits\":" (toJson .Values.config)) }},price-missing,cost-unreadable{{ end }}
         {{- end }}
       {{- end }}
       resources:
