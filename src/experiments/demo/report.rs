@@ -105,14 +105,7 @@ impl<W: Write> ReportPrinter<W> {
     /// Prints how many requests of a finished scenario were admitted.
     pub(super) fn print_result(&mut self, run: &ModeResult) -> io::Result<()> {
         let ModeResult { admitted, sent, .. } = run;
-        self.print_line(format_args!("{admitted} of {sent} requests were admitted."))?;
-        if (run.mode, run.pattern) == (SyncMode::Bounded, Pattern::Sequential) {
-            self.print_line(format_args!(
-                "Remaining is an upper bound in this mode: a node spends its allowance without notifying its \
-                 peers first."
-            ))?;
-        }
-        Ok(())
+        self.print_line(format_args!("{admitted} of {sent} requests were admitted."))
     }
 
     /// Prints the response to request `number`, counted from 1.
