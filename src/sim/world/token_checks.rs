@@ -25,8 +25,8 @@ impl World {
         let granted = granted.filter(|(by, _)| *by == at.replica).map(|(_, hits)| hits);
         let granted: u64 = granted.sum();
         let consumed = admitted + granted;
-        // A full table evicts rows of ended windows. If a late frame restores one, it has another count, but no tokens.
-        let may_differ = view.own > consumed || counters.stats().evicted > 0;
+        // A full table evicts rows of ended windows. If a late frame restores one, it has no tokens, and a higher count or none.
+        let may_differ = view.own > consumed || view.own == 0 && counters.stats().evicted > 0;
         let came_back = self.has_window_ended(node, row) && may_differ && view.rights() == 0;
         if view.own != consumed && !came_back && self.injected_bug().is_none() {
             return Err(self.violation(format!(
