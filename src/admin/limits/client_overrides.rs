@@ -89,6 +89,15 @@ pub(crate) async fn apply_client_change(
                 rule.name
             ));
         }
+        if kind == OverrideKind::Limits
+            && let Some(time) = limiter.changes_apply_after(&rule.name, now)
+        {
+            warnings.push(format!(
+                "the limit applies to windows that start after {}, because the current one is in bounded mode; \
+                 `weir mode gossip --now` applies it at once",
+                rfc3339(time)
+            ));
+        }
         validate_override_client(admin, rule, &request, is_counted || previous.is_some())?;
         let retained = previous.as_ref().filter(|_| change == ClientChange::MergeLimits);
         let rules = (&family, counts_money);
@@ -228,11 +237,6 @@ fn read_limits(
     if rule.mode_in(limiter.mode()) == SyncMode::Bounded {
         return Err(AdminError::Conflict(format!(
             "rule `{name}` is in bounded mode, which divides one limit for all clients into allowances: add a plan for this client"
-        )));
-    }
-    if limiter.changes_apply_after(name, now).is_some() {
-        return Err(AdminError::Conflict(format!(
-            "a window of rule `{name}` stays in bounded mode until it ends: retry then, or first run `weir mode gossip --now`"
         )));
     }
     let tracked = family.last_seen_tier(limiter, key, now);

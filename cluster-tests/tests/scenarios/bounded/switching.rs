@@ -136,16 +136,16 @@ async fn commands_say_that_a_bounded_window_delays_them_and_apply_after_an_immed
         delayed.contains("active for windows that start after"),
         "{delayed}"
     );
-    let refused = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &set_client_limit).await;
+    let stored = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &set_client_limit).await;
+    let warning = String::from_utf8_lossy(&stored.stderr);
     assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("stays in bounded mode"),
-        "{refused:?}"
+        stored.status.success() && warning.contains("applies to windows that start after"),
+        "{stored:?}"
     );
 
     weir(&cluster, &["mode", "gossip", "--now"]).await;
     await_finding(&cluster, "guarantee-suspended", true).await;
-    assert_eq!(send(&cluster, "acme", 40).await, 20);
-    weir(&cluster, &set_client_limit).await;
+    assert_eq!(send(&cluster, "other", 40).await, 20);
     assert_eq!(send(&cluster, "acme", 40).await, 30);
     weir(&cluster, &["limits", "reset", "default", "acme"]).await;
     assert_eq!(send(&cluster, "acme", 40).await, 60);
