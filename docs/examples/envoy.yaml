@@ -26,7 +26,7 @@ static_resources:
                       domain: edge
                       # In bounded mode, Weir may wait for its peers for longer than Envoy's default timeout.
                       timeout: 0.25s
-                      # Fail open if Weir is unavailable. Set `true` to fail closed. See docs/fail-open.md.
+                      # Fail open if Weir is unavailable. Set `true` to fail closed. See docs/reliability.md.
                       failure_mode_deny: false
                       enable_x_ratelimit_headers: DRAFT_VERSION_03
                       rate_limit_service:
