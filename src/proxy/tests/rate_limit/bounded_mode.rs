@@ -1,5 +1,8 @@
 //! Requests that wait for tokens in bounded mode. The tests simulate replication and the peers.
 
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+
 use tokio::sync::mpsc;
 use weir_core::table::{RowRef, TokenShortfall};
 use weir_node::admission::WaitOutcome;
@@ -13,15 +16,22 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 struct BoundedNode {
     gateway: Gateway,
     gossip_wakeups: mpsc::UnboundedReceiver<()>,
+    /// The number of times that a response has waited for replication to send a count.
+    awaited_flushes: Arc<AtomicUsize>,
 }
 
 impl BoundedNode {
     async fn start(wait: &str, windows: &str) -> Self {
         let upstream = MockUpstream::spawn_echo().await;
         let (wake, woken) = mpsc::unbounded_channel();
+        let awaited_flushes = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&awaited_flushes);
         let on_due: GossipWaker = Arc::new(move || {
             wake.send(()).unwrap();
-            Box::pin(PanicOnPoll) as FlushFuture
+            let counter = Arc::clone(&counter);
+            Box::pin(async move {
+                counter.fetch_add(1, SeqCst);
+            }) as FlushFuture
         });
         let yaml = format!(
             "sync: {{mode: bounded}}\nbounded: {{wait: {wait}, allow_long_windows: true}}\n\
@@ -33,6 +43,7 @@ impl BoundedNode {
         Self {
             gateway,
             gossip_wakeups: woken,
+            awaited_flushes,
         }
     }
 
@@ -69,16 +80,20 @@ impl BoundedNode {
     }
 }
 
-/// A future that panics if polled. It checks that responses in bounded mode do not wait for counts to be gossiped, because
-/// peers do not depend on those counts.
-struct PanicOnPoll;
-
-impl Future for PanicOnPoll {
-    type Output = ();
-
-    fn poll(self: std::pin::Pin<&mut Self>, _: &mut std::task::Context<'_>) -> std::task::Poll<()> {
-        panic!("a response waited for the flush of a bounded row");
-    }
+#[tokio::test]
+async fn a_response_waits_until_its_count_is_sent_only_near_the_limit() {
+    with_timeout(async {
+        for (limit, awaited_flushes) in [(100_000, 0), (2, 1)] {
+            let mut node = BoundedNode::start("10s", &format!("{limit}/year")).await;
+            let mut client = node.gateway.connect().await;
+            client.send(GET).await;
+            let row = node.next_token_shortfall().await.row;
+            node.grant_tokens(row, limit, limit);
+            assert_eq!(client.read_message().await.status(), 200);
+            assert_eq!(node.awaited_flushes.load(SeqCst), awaited_flushes, "{limit}");
+        }
+    })
+    .await;
 }
 
 #[tokio::test]
