@@ -57,6 +57,7 @@ for n in $(seq $nodes); do
     until [ "$(curl -fs {LOOPBACK}:800$n/v1/peers | jq '.self.ready and (.peers | length) == '$((nodes - 1)))" = true ]
     do kill -0 $!; sleep 0.1; done
 done
+until weir status >/dev/null; do sleep 0.1; done
 while [ $(($(date +%s) % 60)) -ge 50 ]; do sleep 0.1; done
 """
 
