@@ -1,12 +1,15 @@
 use std::time::Duration;
 
-use weir_rules::{Now, UnixMillis};
+use weir_rules::{KeyHash, Now, RuleId, UnixMillis};
 
 use super::{ArbiterClusterView, PoolLedger};
+use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::cluster::Cluster;
+use crate::lease::pool::PoolKey;
+use crate::lease::pool::arbiter::registers;
 use crate::lease::pool::message::PoolGrant;
 use crate::lease::pool::state::{Pool, PoolSharing};
 
@@ -105,6 +108,26 @@ fn a_dropped_grant_still_serves_its_request() {
     pair.exchange_messages_after(100);
     assert!(pair.end_request(ticket));
     assert_eq!(pair.pool.used_capacity(), 1);
+}
+
+#[test]
+fn without_leases_a_new_level_does_not_hide_the_tokens_granted_to_other_nodes() {
+    let mut pair = HolderAndArbiter::new();
+    pair.enqueue_request(1);
+    for mut grant in pair.deliver_report_after(0) {
+        grant.used_by_others += SHAPE.refill_nanos(3);
+        pair.pool
+            .handle_grant(&grant, LAGGING_HOLDER_SHARING, pair.now.wall);
+    }
+    assert!(pair.pool.needs_report(true));
+    let (counters, rule, key) = (Counters::new(64), RuleId(1), KeyHash(2));
+    let level = registers(&counters, PoolKey { rule, key });
+    pair.pool
+        .handle_new_level(level, LAGGING_HOLDER_SHARING, pair.now.wall);
+    assert_eq!(
+        pair.pool.available_capacity(LAGGING_HOLDER_SHARING),
+        SHAPE.capacity - 4
+    );
 }
 
 #[test]

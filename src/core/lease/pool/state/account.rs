@@ -373,6 +373,10 @@ impl Pool {
         sharing: PoolSharing,
         now: UnixMillis,
     ) {
+        // Without leases, every request asks the arbiter. Its reply includes granted tokens, which the level lacks.
+        if size::implicit_lease(self.shape.capacity, sharing.node_count) == 0 {
+            return;
+        }
         let is_unreported = self.needs_report(true);
         if is_unreported
             || self
