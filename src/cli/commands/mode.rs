@@ -8,6 +8,7 @@ use crate::args::ModeArgs;
 use crate::output::print;
 
 const SUSPENSION_NOTICE: &str = "Current bounded windows have given up their guarantee: they continue in gossip mode.\n\
+                                 While a node of 0.6.0 remains, bursts can exceed the limit in those windows.\n\
                                  Rules with their own `mode`, and nodes of 0.5.0 or older, are not affected.\n";
 
 /// Prints the cluster's sync mode, or switches it through the node at `--admin` and prints how many nodes acknowledged it and
