@@ -322,10 +322,11 @@ mod tests {
             let paper = palette["paper"];
             let contrast = |other: f64| (paper.max(other) + 0.05) / (paper.min(other) + 0.05);
             let modes = COLOURED_MODES.map(|mode| mode.to_string());
-            let names = ["first-node", "last-node", "limit", "fault", "ink"];
+            let names = ["first-node", "last-node", "limit", "fault"];
             for name in modes.iter().map(String::as_str).chain(names) {
                 assert!(contrast(palette[name]) >= 3.0, "{name}");
             }
+            assert!(contrast(palette["ink"]) > 10.0);
             let distinct: BTreeSet<_> = palette.values().map(|luminance| luminance.to_bits()).collect();
             assert_eq!(distinct.len(), palette.len());
         }
