@@ -58,6 +58,8 @@ fn ordinary_traffic_causes_few_datagrams_and_waits() {
     for (nodes, limit, datagrams_max, waits_max) in [
         (3, bucket, 0.7, 0.04),
         (10, bucket, 2.0, 0.12),
+        // The leases add up to the whole burst.
+        (20, bucket, 5.0, 0.42),
         (3, window, 0.8, 0.01),
         (10, window, 2.4, 0.02),
     ] {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use super::balance::{Balance, PoolShape, REPLICATED_REFILL_TIME_MIN};
+use crate::gossip::push::urgency::is_near_limit;
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::bucket_level::BucketLevel;
@@ -46,8 +47,16 @@ impl PoolLedger {
 
     /// Returns whether the bucket is near its limit while some node can spend a token without asking for the level.
     pub(crate) fn is_level_needed_by_holders(&self, cluster: Cluster<'_>) -> bool {
+        let (burst, leases) = (
+            self.shape.capacity,
+            self.shape.implicit_leases(cluster.node_count),
+        );
+        // If the first token brings a node near the limit, every token is reported at once, so only one can be on its way.
+        let is_all_reported = is_near_limit(burst.saturating_sub(1), burst, leases);
+        let unknown = if is_all_reported { 1 } else { leases };
         self.shape.is_bucket()
-            && self.balance.is_near_limit(self.shape, cluster.node_count)
+            && leases > 0
+            && is_near_limit(self.balance.available_tokens(self.shape), burst, unknown)
             && self.has_unused_leases(cluster)
     }
 

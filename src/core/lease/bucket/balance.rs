@@ -72,6 +72,11 @@ impl PoolShape {
         (self.capacity / 8).max(1)
     }
 
+    /// Returns the tokens that `nodes` nodes together may spend without asking the arbiter.
+    pub(super) fn implicit_leases(self, nodes: u64) -> u64 {
+        size::implicit_lease(self.capacity, nodes) * nodes
+    }
+
     /// Converts `tokens` to balance units. A token is `period_millis` units, so each millisecond adds exactly `rate` units.
     fn tokens_to_units(self, tokens: u64) -> i128 {
         i128::from(tokens) * i128::from(self.period_millis)
@@ -259,7 +264,7 @@ impl Balance {
 
     /// Returns whether the bucket is at least half full and covers the implicit leases of all `nodes`. Always true for slots.
     pub(crate) fn has_headroom(self, shape: PoolShape, nodes: u64) -> bool {
-        let leases = shape.tokens_to_units(size::implicit_lease(shape.capacity, nodes) * nodes);
+        let leases = shape.tokens_to_units(shape.implicit_leases(nodes));
         let burst = shape.tokens_to_units(shape.capacity);
         burst - self.deficit - self.held_units >= leases.max(burst / 2)
     }
@@ -267,7 +272,7 @@ impl Balance {
     /// Applies [`is_near_limit`] to a bucket. Each of the `nodes` may have spent its implicit lease without a report.
     /// If there are no such leases, every request asks the arbiter, so there is nothing to tell.
     pub(crate) fn is_near_limit(self, shape: PoolShape, nodes: u64) -> bool {
-        let leases = size::implicit_lease(shape.capacity, nodes) * nodes;
+        let leases = shape.implicit_leases(nodes);
         leases > 0 && is_near_limit(self.available_tokens(shape), shape.capacity, leases)
     }
 
