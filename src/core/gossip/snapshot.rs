@@ -4,7 +4,7 @@
 //! merge by maximum, so any node may import a snapshot at any later time, any number of times. Importing a snapshot restores no
 //! tokens of bounded mode: a stopped replica's tokens were either lost or handed to its successor.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weir_rules::{RuleId, UnixMillis};
@@ -59,7 +59,7 @@ pub(crate) fn export_rows(
 /// The counts restored from a snapshot that no peer has reported since the restart.
 #[derive(Debug, Default)]
 pub(crate) struct RestoredRows {
-    counts: HashMap<(RowRef, OriginIndex), u64>,
+    counts: BTreeMap<(RowRef, OriginIndex), u64>,
 }
 
 impl RestoredRows {
@@ -98,11 +98,8 @@ impl RestoredRows {
             (false, true) => RESTORED_ROWS_PER_TICK,
             (false, false) => 0,
         };
-        let unreported: Vec<_> = self.counts.keys().take(max).copied().collect();
-        for key in &unreported {
-            self.counts.remove(key);
-        }
-        unreported
+        let unreported = std::iter::from_fn(|| self.counts.pop_first());
+        unreported.take(max).map(|(key, _)| key).collect()
     }
 }
 
