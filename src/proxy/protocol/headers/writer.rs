@@ -22,21 +22,21 @@ pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
     /// The serialized lines. If `None`, all headers go into the map.
     serialized_lines: Option<&'f mut HeaderLines>,
-    /// A bit set of the lengths of the names in the map. It usually proves that a name is absent without a lookup.
-    name_length_mask: u64,
+    /// The [`name_bit`] of each name in the map. It usually proves that a name is absent without a lookup.
+    name_mask: u64,
     never_index_unique_values: bool,
 }
 
 impl<'f> HeaderWriter<'f> {
     pub(crate) fn new(map: &'f mut HeaderMap, lines: Option<&'f mut HeaderLines>) -> Self {
-        let length_mask = match lines {
-            Some(_) => map.keys().fold(0, |bits, name| bits | name_length_bit(name)),
+        let name_mask = match lines {
+            Some(_) => map.keys().fold(0, |bits, name| bits | name_bit(name)),
             None => u64::MAX,
         };
         Self {
             map,
             serialized_lines: lines,
-            name_length_mask: length_mask,
+            name_mask,
             never_index_unique_values: false,
         }
     }
@@ -54,19 +54,19 @@ impl<'f> HeaderWriter<'f> {
 
     /// Returns the header map for arbitrary changes.
     pub(crate) fn map_mut(&mut self) -> &mut HeaderMap {
-        self.name_length_mask = u64::MAX;
+        self.name_mask = u64::MAX;
         self.map
     }
 
     /// Returns whether the map contains `name`.
     pub(crate) fn has(&self, name: &HeaderName) -> bool {
-        self.name_length_mask & name_length_bit(name) != 0 && self.map.contains_key(name)
+        self.name_mask & name_bit(name) != 0 && self.map.contains_key(name)
     }
 
     /// Returns the first value of `name` in the map.
     #[inline]
     pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
-        (self.name_length_mask & name_length_bit(name) != 0).then(|| self.map.get(name))?
+        (self.name_mask & name_bit(name) != 0).then(|| self.map.get(name))?
     }
 
     /// Returns the value of the header `name` as a number, or `None` if it is absent or not numeric. Searches both the header
@@ -83,7 +83,7 @@ impl<'f> HeaderWriter<'f> {
     /// Removes all values of `name` from the map.
     #[inline]
     pub(crate) fn remove(&mut self, name: &HeaderName) {
-        if self.name_length_mask & name_length_bit(name) != 0 {
+        if self.name_mask & name_bit(name) != 0 {
             self.map.remove(name);
         }
     }
@@ -140,9 +140,12 @@ impl HeaderSink for HeaderWriter<'_> {
     }
 }
 
+/// Chooses a bit by the length and the first byte of `name`. The length alone is not enough, because a browser's names have
+/// most of the short lengths.
 #[inline]
-fn name_length_bit(name: &HeaderName) -> u64 {
-    1 << (name.as_str().len() % 64)
+fn name_bit(name: &HeaderName) -> u64 {
+    let name = name.as_str().as_bytes();
+    1 << ((name.len() ^ name.first().copied().map_or(0, usize::from)) % 64)
 }
 
 /// Returns whether Weir may read, replace or remove the response header `name` on any route. All other headers can be forwarded
