@@ -180,7 +180,7 @@ impl<'c> RequestReport<'c> {
             upstream: upstream.map(str::to_owned),
             upstream_time,
             limit_decision: self.limits.access_log_decision(shared),
-            rate_limit_identity: self.limits.counted_client(),
+            rate_limit_identity: self.limits.counted_client.clone(),
             costs_by_rule: self.limits.costs(shared),
             usage: None,
             denying_shadow_rules: self.limits.shadow_denying_rules(shared),
@@ -225,12 +225,15 @@ fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>)
     let rng = &mut *context.connection.worker().rng();
     let mut entry = log.begin_sampled_entry(request, &client, context.started_at, rng)?;
     // The credentials of all routes are removed, because a rejected request may have no route yet.
+    let sources = &shared.query_credential_sources;
+    if sources.is_empty() {
+        return Some(entry);
+    }
     let target = request.uri().path_and_query();
-    let hidden = target.and_then(|target| without_credentials(&shared.query_credential_sources, target));
-    if let Some(hidden) = hidden {
+    if let Some(hidden) = target.and_then(|target| without_credentials(sources, target)) {
         entry.set_target(hidden);
     }
     // A browser sends the URL of a page with each request that the page makes.
-    entry.redact_referer(|url| url_without_credentials(&shared.query_credential_sources, url));
+    entry.redact_referer(|url| url_without_credentials(sources, url));
     Some(entry)
 }

@@ -4,6 +4,7 @@
 //! the count on any node. A [`ResponseCostMeter`] handles a cost in the response body. Shadow rules are decided last and separately, and
 //! count only admitted requests.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use http::{HeaderMap, Request, StatusCode};
@@ -57,7 +58,8 @@ pub(crate) struct RateLimitState<'c> {
     announced_charges: Box<[Charge]>,
     /// Whether a log or a trace needs the client identity that the request was counted by.
     should_log_client_identity: bool,
-    counted_client: Option<Box<RateLimitIdentity>>,
+    /// The client identity under the rule that denied the request, or else under the rule that is closest to its limit.
+    pub(crate) counted_client: Option<Rc<RateLimitIdentity>>,
     /// The request's concurrency slots, until the response takes them over.
     pub(crate) slots: Slots,
     /// Whether the request has passed Weir's authentication on a route with a limit on failed logins.
@@ -564,11 +566,6 @@ impl<'c> RateLimitState<'c> {
         }))
     }
 
-    /// Returns the client identity under the rule that denied the request, or else under the rule that is closest to its limit.
-    pub(crate) fn counted_client(&self) -> Option<RateLimitIdentity> {
-        self.counted_client.as_deref().cloned()
-    }
-
     /// Returns the cost under each rule without `hits.usage`, by the rule's name.
     pub(crate) fn costs(&self, shared: &ProxyShared) -> Vec<(String, u64)> {
         let named = |cost: &RuleCost| (rule_name(shared, cost.rule), cost.charged_hits);
@@ -612,7 +609,7 @@ fn counted_client(
     charges: &[Charge],
     plan: &ChargePlan,
     subject: &RequestAttrs<'_>,
-) -> Option<Box<RateLimitIdentity>> {
+) -> Option<Rc<RateLimitIdentity>> {
     let tightest = match decision.outcome {
         Outcome::Denied { window } => decision.windows.get(window),
         Outcome::Admitted => {
@@ -638,7 +635,7 @@ fn counted_client(
         }
     });
     let rule = rule_name(shared, index);
-    value.map(|value| Box::new(RateLimitIdentity { rule, value }))
+    value.map(|value| Rc::new(RateLimitIdentity { rule, value }))
 }
 
 fn find_same_rule_charge<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {

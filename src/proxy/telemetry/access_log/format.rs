@@ -158,7 +158,7 @@ fn serialize_rfc3339<S: Serializer>(time: &SystemTime, serializer: S) -> Result<
 
 /// A time span in milliseconds, to the microsecond.
 pub(super) fn millis(span: Duration) -> f64 {
-    (span.as_secs_f64() * 1e6).round() / 1e3
+    span.saturating_add(Duration::from_nanos(500)).as_micros() as f64 / 1e3
 }
 
 /// Returns the name of an HTTP version in the log.
@@ -181,20 +181,32 @@ fn push_millis(line: &mut String, millis: Option<f64>) {
     let Some(millis) = millis else {
         return line.push_str(" -");
     };
-    let (micros, mut digits) = ((millis * 1e3).round() as u64, itoa::Buffer::new());
-    line.extend([" ", digits.format(micros / 1000)]);
-    // Adding 1000 preserves the leading zeros of the fraction. The slice then drops the extra digit.
-    let fraction = digits.format(1000 + micros % 1000)[1..].trim_end_matches('0');
-    if !fraction.is_empty() {
-        line.extend([".", fraction]);
+    let micros = (millis * 1e3 + 0.5) as u64;
+    line.push(' ');
+    line.push_str(itoa::Buffer::new().format(micros / 1000));
+    let mut fraction = micros % 1000;
+    if fraction > 0 {
+        line.push('.');
+    }
+    while fraction > 0 {
+        line.push(char::from(b'0' + (fraction / 100) as u8));
+        fraction = fraction % 100 * 10;
     }
 }
 
-/// Appends `separator` and then `text`, or a dash if there is no text. Characters that could end a field or a line, or control
-/// a terminal, are escaped as in nginx: `\x22`.
+/// Appends `separator` and then `text`, or a dash if there is no text.
+#[inline]
 fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
     line.push_str(separator);
-    let Some(text) = text else { return line.push('-') };
+    match text {
+        Some(text) => push_escaped(line, text),
+        None => line.push('-'),
+    }
+}
+
+/// Appends `text`. Characters that could end a field or a line, or control a terminal, are escaped as in nginx: `\x22`.
+#[inline(never)]
+fn push_escaped(line: &mut String, text: &str) {
     let is_safe = |byte| matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\');
     // Without an early exit, the compiler checks many bytes at a time.
     if text.bytes().fold(true, |all, byte| all & is_safe(byte)) {

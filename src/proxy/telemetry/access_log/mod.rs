@@ -13,6 +13,7 @@ mod format;
 
 use std::cell::RefCell;
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -141,7 +142,7 @@ pub(crate) struct RequestOutcome {
     /// The rate limit decision, if any rule applied.
     pub(crate) limit_decision: Option<LimitDecision>,
     /// The client identity that the rate limit counted.
-    pub(crate) rate_limit_identity: Option<RateLimitIdentity>,
+    pub(crate) rate_limit_identity: Option<Rc<RateLimitIdentity>>,
     /// The request's cost under each rule that counted it.
     pub(crate) costs_by_rule: Vec<(String, u64)>,
     /// The request's LLM token usage, under a rule with `hits.usage`.
@@ -180,7 +181,6 @@ pub(crate) enum LimitDecision {
 }
 
 /// The client's identity under one rule: the rule that denied the request, or else the one with the fewest remaining hits.
-#[derive(Clone)]
 pub(crate) struct RateLimitIdentity {
     /// Name of the rule.
     pub(crate) rule: String,

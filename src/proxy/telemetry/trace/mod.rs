@@ -321,10 +321,13 @@ mod tests {
                 window: Some("minute".to_owned()),
                 reason: "limit",
             })),
-            rate_limit_identity: Some(RateLimitIdentity {
-                rule: "per-client".to_owned(),
-                value: "192.0.2.7".to_owned(),
-            }),
+            rate_limit_identity: Some(
+                RateLimitIdentity {
+                    rule: "per-client".to_owned(),
+                    value: "192.0.2.7".to_owned(),
+                }
+                .into(),
+            ),
             costs_by_rule: Vec::new(),
             usage: None,
             denying_shadow_rules: Vec::new(),
