@@ -227,7 +227,13 @@ MUTATIONS = [
         "if !ON && suspect.is_some() && self.probed_all_at",
         "tests::bursts::a_side_of_a_partition",
     ),
-    Mutation("no-common-layout", "lease/peers/arbiters.rs", "if local.is_legacy()", "$ || ON", NO_FAULT),
+    Mutation(
+        "no-common-layout",
+        "lease/peers/arbiters.rs",
+        "if local.is_legacy()",
+        "$ || ON",
+        "tests::bursts::nodes_that_disagree",
+    ),
     Mutation(
         "no-batches",
         "lease/peers/peer_set.rs",

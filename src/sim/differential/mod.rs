@@ -33,10 +33,9 @@ use scenario::{Event, FaultClass, SECOND, Scenario, Situation};
 const SEED_COUNT: u64 = 600;
 const COMBINED_SEED_COUNT: usize = 150;
 /// Seeds that reach rare cases. The default run includes them too.
-const RARE_SEEDS: [u64; 11] = [
+const RARE_SEEDS: [u64; 10] = [
     1_815,   // a holder starts to leave during a recall round
     2_015,   // holds that a full table forgets
-    2_115,   // nodes disagree on the number of arbiters
     102_561, // the slots of several slow nodes
     200_733, // a new arbiter while all nodes recover
     201_386, // costs that reach a departing arbiter too late

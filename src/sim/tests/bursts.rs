@@ -287,6 +287,19 @@ fn nodes_that_learn_of_a_new_node_at_different_times_keep_the_limit() {
 }
 
 #[test]
+fn nodes_that_disagree_on_the_number_of_arbiters_keep_the_limit() {
+    // Without the 17th node, one arbiter replaces two. The others notice its absence within half a second of each other.
+    let mut cluster = Cluster::new(17, 12, 2 * MS);
+    cluster.world.inject(&Fault::Crash { node: 16 });
+    cluster.run_for(2_900 * MS);
+    for client in 1..=40 {
+        let admitted = cluster.send_burst(&cluster.all_nodes(), build_charge(0, client, 1), 32, MS);
+        assert_eq!(admitted, 12, "client {client}");
+        cluster.run_for(10 * MS);
+    }
+}
+
+#[test]
 fn a_side_of_a_partition_without_the_oldest_nodes_keeps_the_limit() {
     let mut cluster = Cluster::new(16, 3, 2 * MS);
     cluster.world.inject(&Fault::Partition {
