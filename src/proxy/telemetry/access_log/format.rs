@@ -158,7 +158,8 @@ fn serialize_rfc3339<S: Serializer>(time: &SystemTime, serializer: S) -> Result<
 
 /// A time span in milliseconds, to the microsecond.
 pub(super) fn millis(span: Duration) -> f64 {
-    span.saturating_add(Duration::from_nanos(500)).as_micros() as f64 / 1e3
+    let micros = (span.subsec_nanos() + 500) / 1000;
+    (span.as_secs() as f64 * 1e6 + f64::from(micros)) / 1e3
 }
 
 /// Returns the name of an HTTP version in the log.
