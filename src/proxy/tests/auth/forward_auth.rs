@@ -179,7 +179,7 @@ async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it(
                 "{lines}: {seen}"
             );
             assert_eq!(
-                seen.contains("192.0.2.1") || seen.contains("db8"),
+                seen.contains("192.0.2.1") || seen.contains("2001:db8"),
                 trusted == "127.0.0.1",
                 "{seen}"
             );
