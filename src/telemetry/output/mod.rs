@@ -41,8 +41,6 @@ pub struct OutputOptions {
     pub name: &'static str,
     /// The capacity of the queue.
     pub queued_lines_max: usize,
-    /// The maximum size of one write of several whole lines.
-    pub batch_bytes_max: usize,
     /// The time that the writer thread sleeps after it empties the queue. Lines that arrive during the sleep do not wake the
     /// thread, and are then written in one system call.
     pub idle_pause: Duration,
@@ -66,8 +64,6 @@ impl OutputOptions {
             name,
             // This many lines take at most some tens of megabytes, and cover seconds of traffic on a busy node.
             queued_lines_max: 65_536,
-            // A write of up to this size to a pipe is atomic (`PIPE_BUF`, pipe(7)).
-            batch_bytes_max: 4096,
             idle_pause: Duration::ZERO,
         }
     }

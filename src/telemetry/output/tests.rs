@@ -2,6 +2,7 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 
+use super::writer::BATCH_BYTES;
 use super::*;
 
 const OPTIONS: OutputOptions = OutputOptions::new("the test");
@@ -24,7 +25,7 @@ impl FakeDisk {
 impl Write for FakeDisk {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // Anything else could be interleaved with the output of other writers.
-        assert!(bytes.len() <= 4096 && bytes.ends_with(b"\n"));
+        assert!(bytes.len() <= BATCH_BYTES && bytes.ends_with(b"\n"));
         let (contents, capacity) = &mut *self.0.lock().unwrap();
         match bytes.len().min(*capacity - contents.len()) {
             0 => Err(io::ErrorKind::StorageFull.into()),

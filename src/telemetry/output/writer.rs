@@ -10,6 +10,8 @@ use std::time::Duration;
 use super::{OutputOptions, SharedState};
 use crate::log::{error, warn};
 
+/// The maximum size of a batch of whole lines. A write of up to this size to a pipe is atomic (`PIPE_BUF`, pipe(7)).
+pub(super) const BATCH_BYTES: usize = 4096;
 /// The first wait for room in a nonblocking pipe. It doubles up to [`RETRY_DELAY_MAX`].
 const RETRY_DELAY_MIN: Duration = Duration::from_micros(200);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
@@ -48,14 +50,11 @@ impl<W: Write> Writer<W> {
 
     /// Writes `lines` until their sender is dropped.
     pub(super) fn run(mut self, lines: &Receiver<Vec<u8>>) {
-        let (mut batch, mut next) = (Vec::new(), lines.recv().ok());
-        while let Some(first) = next.take() {
-            batch.clear();
-            batch.shrink_to(2 * self.options.batch_bytes_max);
-            batch.extend_from_slice(&first);
+        let mut next = lines.recv().ok();
+        while let Some(mut batch) = next.take() {
             let mut count = 1;
             for line in lines.try_iter() {
-                if batch.len() + line.len() > self.options.batch_bytes_max {
+                if batch.len() + line.len() > BATCH_BYTES {
                     next = Some(line);
                     break;
                 }

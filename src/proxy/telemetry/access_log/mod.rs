@@ -33,9 +33,6 @@ pub(crate) const OUTPUT_OPTIONS: OutputOptions = OutputOptions {
     ..OutputOptions::new("the access log")
 };
 
-/// The maximum size of one write to a regular file. Unlike a pipe, a file takes a larger write in one piece.
-const FILE_BATCH_BYTES_MAX: usize = 64 << 10;
-
 /// The maximum logged length of an HTTP method, in bytes. It is twice the length of the longest methods in use.
 const METHOD_BYTES_MAX: usize = 32;
 
@@ -63,11 +60,7 @@ impl AccessLog {
             AccessLogPath::Stderr => QueuedOutput::start(OUTPUT_OPTIONS, io::stderr()),
             AccessLogPath::File(path) => {
                 let opened = file::open(&path)?;
-                let mut options = OUTPUT_OPTIONS;
-                if opened.metadata()?.is_file() {
-                    options.batch_bytes_max = FILE_BATCH_BYTES_MAX;
-                }
-                QueuedOutput::start_reopenable(options, opened, move || Some(file::open(&path)))
+                QueuedOutput::start_reopenable(OUTPUT_OPTIONS, opened, move || Some(file::open(&path)))
             }
         };
         Ok(Some(Self::new(Arc::new(output?), format, config)))
