@@ -10,8 +10,13 @@ permissions:
 
 jobs:
   run:
+    # Each step gets its own runner, because the builds of all steps do not fit on one runner's disk.
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [advisories, features, api, install, upgrades, customers, monitoring, protocols, proxies, controller, properties, tenants, soak, faults, differential, mutations, packages, image, dockerfile, fuzzing]
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 180
     # The tests need root on Debian, network namespaces, Podman and systemd-nspawn.
     container:
       image: rust:1.95-bookworm
@@ -23,7 +28,7 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: ./scripts/test-slow
+      - run: ./scripts/test-slow ${{ matrix.step }}
         env:
           WEIR_PULL_BASE_IMAGE: "1"
       - if: failure()
