@@ -1,4 +1,4 @@
-"""Random changes and restarts never open a route that requires its policy. TEST_SEED repeats the steps of a run."""
+"""Random changes and restarts never open a route that requires its policy. WEIR_SEED repeats the steps of a run."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ ROUNDS, QUICK_ROUNDS = 6, 2
 
 
 def run(report: Report, plane: ControlPlane, quick: bool) -> None:
-    seed = int(os.environ.get("TEST_SEED", random.randrange(1 << 32)))
+    # A commit always gives the same result in a merge check, so only the complete run draws a seed.
+    seed = int(os.environ.get("WEIR_SEED", 1 if quick else random.randrange(1 << 32)))
     print(f"  seed {seed}")
     rng = random.Random(seed)
     with Site(plane, "required") as site:

@@ -15,10 +15,11 @@ from processes import LOOPBACK, Address
 @contextmanager
 def balancer(endpoints: list[Address]) -> Iterator[Address]:
     """Forwards to `endpoints`, which the caller may change."""
+    rng = random.Random(1)
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
-            with suppress(OSError, IndexError), socket.create_connection(random.choice(endpoints)) as upstream:
+            with suppress(OSError, IndexError), socket.create_connection(rng.choice(endpoints)) as upstream:
                 back = threading.Thread(target=copy, args=(upstream, self.request), daemon=True)
                 back.start()
                 copy(self.request, upstream)
