@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import os
 import signal
 import time
 from collections.abc import Iterator
@@ -177,7 +178,8 @@ def frozen_arbiter(report: Report, replicas: list[Replica]) -> None:
     """A limit below the replica count needs a lease for every hit, and the oldest replica grants all of them.
 
     It is frozen for one call at a time, so that it remains the arbiter. Only calls with a counted timeout are measured.
-    A busy machine adds time to them, so `src/ratelimit-service/tests/burst.rs` tests the exact bound in virtual time.
+    A busy machine adds time to them, so `--quick` checks only that they end. `src/ratelimit-service/tests/burst.rs`
+    tests the exact bound in virtual time.
     """
     arbiter, asked, *_ = sorted(replicas, key=Replica.generation)
     clients, waits = itertools.count(), list[float]()
@@ -200,5 +202,6 @@ def frozen_arbiter(report: Report, replicas: list[Replica]) -> None:
             return len(waits)
 
         wait_until("20 calls have timed out waiting for the frozen arbiter", lambda: measure() >= 20, 60)
-    waits.sort()
-    report.check("calls that time out take under 20 ms (lower quartile)", waits[4] < 20, f"{waits} ms")
+    if "WEIR_QUICK" not in os.environ:
+        waits.sort()
+        report.check("calls that time out take under 20 ms (lower quartile)", waits[4] < 20, f"{waits} ms")
