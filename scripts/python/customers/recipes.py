@@ -28,7 +28,7 @@ def normalized(output: str) -> list[list[str]]:
 
 
 def await_new_day() -> None:
-    """The recipes have daily and monthly limits, which must not reset meanwhile."""
+    """The examples of the manual have daily and monthly limits, which must not reset during a test."""
     while datetime.now(UTC).strftime("%H:%M") >= "23:57":
         time.sleep(1)
 

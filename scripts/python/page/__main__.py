@@ -14,6 +14,7 @@ from typing import Any
 from playwright.sync_api import Browser, Page, Route, sync_playwright
 
 from conformance.report import Report, summary
+from customers.recipes import await_new_day
 from processes import free_address, root, url, wait_until, weir_binary
 
 from . import customers, figures, headline, history, refresh
@@ -273,6 +274,7 @@ def terminal(browser: Browser, command: str, output: str, path: Path) -> None:
 
 def main() -> None:
     report = Report("page")
+    await_new_day()
     with sync_playwright() as playwright, cluster() as nodes:
         browser = playwright.chromium.launch(executable_path="/usr/bin/chromium", args=OPTIONS)
         if "--pictures" in sys.argv:

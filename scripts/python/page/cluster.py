@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -13,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from local_cluster import Cluster
-from processes import Address, Process, log_file, url, weir_binary, weir_echo
+from processes import Address, Process, log_file, url, wait_until, weir_binary, weir_echo
 
 # What a client may call itself, to have a page run it.
 HOSTILE = "<img src=x onerror=document.title='caught'>"
@@ -81,5 +80,10 @@ def traffic(nodes: list[Node], fourth: str) -> None:
         for number in range(count):
             path = "/checkout" if number % 5 == 0 else "/"
             ask(nodes[number % len(nodes)].listen, path, x_customer=customer)
-    # Until every node knows of it.
-    time.sleep(1)
+    wait_until("every node has all counts", lambda: all(totals(node) == totals(nodes[0]) for node in nodes[1:]))
+
+
+def totals(node: Node) -> dict[tuple[str, str], int]:
+    """The hits that `node` knows of, by rule and counter key."""
+    with urllib.request.urlopen(url(node.admin) + "/v1/limits", timeout=10) as answer:
+        return {(counter["rule"], counter["key"]): counter["total"] for counter in json.load(answer)["limits"]}
