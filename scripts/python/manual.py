@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from customers import recipes
-from processes import LOOPBACK, root, weir_binary
+from processes import LOOPBACK, await_new_day, root, weir_binary
 
 # The patterns of both tables are searched in "PAGE LANGUAGE\nTEXT".
 ELSEWHERE = {
@@ -235,7 +235,7 @@ def main() -> None:
     every = [block for page in pages for block in page]
     unused = [one for one in ELSEWHERE | NOT_RUN if not any(block.is_in({one: ""}) for block in every)]
     failures: list[object] = [f"no block matches {pattern}" for pattern in unused]
-    recipes.await_new_day()
+    await_new_day()
     with ThreadPoolExecutor(6) as pool:
         recipes_pass = pool.submit(recipes.run)
         runs = [pool.submit(run_page, number, page) for number, page in enumerate(pages[1:], 1)]

@@ -17,6 +17,7 @@ import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -72,6 +73,12 @@ def wait_until(what: str, condition: Callable[[], T | None], seconds: float = ST
         if time.monotonic() > deadline:
             raise TimeoutError(f"{what}: not within {seconds:g} s")
         time.sleep(0.02)
+
+
+def await_new_day() -> None:
+    """Waits for midnight if it is near, so that daily and monthly limits do not reset during a test."""
+    while datetime.now(UTC).strftime("%H:%M") >= "23:57":
+        time.sleep(1)
 
 
 def accepts(address: Address) -> bool:

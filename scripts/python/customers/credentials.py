@@ -20,11 +20,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from processes import LOOPBACK, Address, log_file, url, wait_until, weir_binary
+from processes import LOOPBACK, Address, await_new_day, log_file, url, wait_until, weir_binary
 
 from .cluster import NODES, text
 from .gossip_tap import TappedCluster
-from .recipes import await_new_day
 
 MARKER = "m4rk3r"
 SIGNING_SECRET = "s" * 32

@@ -15,10 +15,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 
 from bench.options import raise_file_limit
-from processes import LOOPBACK, Process, free_address, metric, root, url, wait_until, weir_echo
+from processes import LOOPBACK, Process, await_new_day, free_address, metric, root, url, wait_until, weir_echo
 
 from .cluster import NODES, Cluster, cluster, text
-from .recipes import await_new_day, blocks
+from .recipes import blocks
 from .scale import export
 
 TTL = 1

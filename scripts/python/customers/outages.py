@@ -15,10 +15,9 @@ from contextlib import closing
 from itertools import count
 from pathlib import Path
 
-from processes import Process, free_address, metric, root, wait_until, weir_echo
+from processes import Process, await_new_day, free_address, metric, root, wait_until, weir_echo
 
 from .cluster import NODES, Cluster, cluster, text
-from .recipes import await_new_day
 from .scale import export
 
 EXAMPLE = root() / "docs/examples/backend.py"

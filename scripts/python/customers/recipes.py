@@ -6,9 +6,18 @@ import os
 import re
 import subprocess
 import time
-from datetime import UTC, datetime
 
-from processes import Address, NodeProcess, Process, address_flags, free_address, root, weir_binary, weir_echo
+from processes import (
+    Address,
+    NodeProcess,
+    Process,
+    address_flags,
+    await_new_day,
+    free_address,
+    root,
+    weir_binary,
+    weir_echo,
+)
 
 from .cluster import cluster, text
 
@@ -25,12 +34,6 @@ def blocks(page: str, language: str) -> list[str]:
 def normalized(output: str) -> list[list[str]]:
     """Reports are sorted by hash, and a table's columns depend on its widest cell."""
     return sorted(VARIABLE.sub("*", line).split() for line in output.strip().splitlines())
-
-
-def await_new_day() -> None:
-    """The examples of the manual have daily and monthly limits, which must not reset during a test."""
-    while datetime.now(UTC).strftime("%H:%M") >= "23:57":
-        time.sleep(1)
 
 
 def fake_llm() -> tuple[Process, Address]:

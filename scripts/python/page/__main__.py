@@ -14,8 +14,7 @@ from typing import Any
 from playwright.sync_api import Browser, Page, Route, sync_playwright
 
 from conformance.report import Report, summary
-from customers.recipes import await_new_day
-from processes import free_address, root, url, wait_until, weir_binary
+from processes import await_new_day, free_address, root, url, wait_until, weir_binary
 
 from . import customers, figures, headline, history, refresh
 from .browser import LAPTOP, LOOKUP, WIDE, cells, go_to, is_for_everybody, look_up, opened
