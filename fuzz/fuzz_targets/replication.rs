@@ -3,8 +3,8 @@
 //!
 //! One rule is bounded: this node has a share of it, and asks and grants come and go.
 //!
-//! Judged after each step: nothing panics, no count falls while its row lives, a replay changes nothing,
-//! the table and the outbox keep their bounds, and every frame sent decodes. At the end: memory.
+//! Judged after each step: nothing panics, no count falls while its row lives (except by grants), a replay changes
+//! nothing, the table and the outbox keep their bounds, and every frame sent decodes. At the end: memory.
 #![no_main]
 
 #[path = "replication/input.rs"]
@@ -54,7 +54,8 @@ struct Node {
     limiter: Limiter,
     core: Replication,
     now: Now,
-    counts: BTreeMap<RowRef, (u64, u64, u64)>,
+    /// The own, peers', published and granted hits of each row after the last step.
+    counts: BTreeMap<RowRef, (u64, u64, u64, u64)>,
     last_frame: Vec<u8>,
 }
 
@@ -157,8 +158,8 @@ impl Node {
         if self.turned_away() != turned_away {
             return;
         }
-        for (row, (own, peers, _)) in &self.counts {
-            if let Some((own_before, peers_before, _)) = counts.get(row) {
+        for (row, (own, peers, ..)) in &self.counts {
+            if let Some((own_before, peers_before, ..)) = counts.get(row) {
                 assert_eq!(
                     (own, peers),
                     (own_before, peers_before),
@@ -202,9 +203,12 @@ impl Node {
         assert!(counters.live_rows() <= counters.capacity() + counters.capacity() / 8);
         let before = std::mem::take(&mut self.counts);
         counters.for_each_live(|row, view| {
-            if let Some((own, peers, published)) = before.get(&row) {
-                // What a bounded row shows of its peers falls with each grant.
-                let peers_rose = view.bounded || view.peers >= *peers;
+            let grants = self.core.granted(row).into_iter().map(|(_, hits)| hits);
+            let granted = grants.fold(0, u64::saturating_add);
+            if let Some((own, peers, published, granted_before)) = before.get(&row) {
+                // Grants are subtracted from the peers' hits in every mode. A bounded row also shows estimates there.
+                let new_grants = granted.saturating_sub(*granted_before);
+                let peers_rose = view.bounded || view.peers >= peers.saturating_sub(new_grants);
                 let rose = view.own >= *own && peers_rose && view.published >= *published;
                 assert!(rose, "a count fell: {before:?} {view:?}");
                 // A row that comes back after its window has the count it had, and no rights.
@@ -215,7 +219,8 @@ impl Node {
                 );
             }
             assert!(view.published <= view.own);
-            self.counts.insert(row, (view.own, view.peers, view.published));
+            self.counts
+                .insert(row, (view.own, view.peers, view.published, granted));
         });
         for row in self.counts.keys() {
             let _ = self.core.g_counter(*row);
