@@ -47,6 +47,7 @@ const RARE_SEEDS: [u64; 10] = [
 ];
 const RARE_COMBINED_SEEDS: &[u64] = &[
     319,     // the standby of a stalled arbiter restarts
+    338,     // partial grants for requests with mixed costs cross their returns
     930,     // a slow node repeats a cost in a new term within a second
     1_498,   // the waits of a slow node time out under a rule with a ban
     2_944,   // a new arbiter replies before it charges a cost

@@ -111,6 +111,29 @@ fn a_dropped_grant_still_serves_its_request() {
 }
 
 #[test]
+fn partial_grants_add_up_until_the_latest_report_is_answered() {
+    for (cost, is_served) in [(2, true), (3, false)] {
+        let mut pair = HolderAndArbiter::new();
+        let ticket = pair.enqueue_request(cost);
+        let first = pair.deliver_report_after(0)[0];
+        pair.enqueue_request(4);
+        let second = pair.deliver_report_after(0)[0];
+        for (granted_total, grant) in [(1, first), (2, second)] {
+            assert!(!pair.pool.needs_report(false));
+            let grant = PoolGrant {
+                granted_total,
+                may_keep_unused: false,
+                ..grant
+            };
+            pair.pool
+                .handle_grant(&grant, LAGGING_HOLDER_SHARING, pair.now.wall);
+        }
+        assert!(pair.pool.needs_report(false));
+        assert_eq!(pair.end_request(ticket), is_served);
+    }
+}
+
+#[test]
 fn without_leases_a_new_level_does_not_hide_the_tokens_granted_to_other_nodes() {
     let mut pair = HolderAndArbiter::new();
     pair.enqueue_request(1);

@@ -270,6 +270,12 @@ impl Pool {
             // The answer to an earlier report can be for a longer queue.
             has_denied |= self.deny_late_waiters(Duration::from_nanos(others) * u32::from(is_latest), now);
         }
+        // The replies to later reports may complete a grant that serves no request. If this node returned each part at once,
+        // the arbiter would grant it again, and the parts would never add up.
+        let is_unchanged = self.used_capacity == used && !has_denied && serial == 0;
+        if is_unchanged && !is_latest && self.waiters.len() > 0 && self.waiters.has_mixed_costs() {
+            return true;
+        }
         if is_bucket {
             let urgency = self.report_urgency;
             self.cap_unused_lease(unused_max);
