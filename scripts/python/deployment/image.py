@@ -12,7 +12,7 @@ from processes import root
 
 from .podman import Podman
 
-# The size in benches/README.md, which includes Debian 12's glibc, libgcc and CA certificates (3.5 MB), and 7% more
+# The size in benches/README.md, which includes Debian 12's glibc, libgcc and CA certificates (3.5 MB), and 2% more
 # for growth. The bound detects debug information or a base image that gets in by mistake.
 BYTES_MAX = 34_000_000
 # Written by `scripts/train`. Training is not deterministic, so both builds use one profile.
