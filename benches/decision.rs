@@ -46,6 +46,7 @@ fn clients() -> impl Iterator<Item = IpAddr> {
         Some((n.wrapping_mul(0x5_9E5D).wrapping_add(0x3_C6EF)) & 0xf_ffff)
     })
     .filter(|n| *n < KEYS)
+    .take(KEYS as usize)
     .map(|n| IpAddr::V4(Ipv4Addr::from(0x0a00_0000 | n)))
 }
 
@@ -102,7 +103,7 @@ fn prefetch(limiter: &Limiter, key: KeyHash) {
 
 fn decisions(c: &mut Criterion<CpuTime>) {
     let hasher = IdentityHasher::new([7; 16]);
-    let addresses: Vec<IpAddr> = clients().take(KEYS as usize).collect();
+    let addresses: Vec<IpAddr> = clients().collect();
     let made: Vec<IpAddr> = (0..KEYS)
         .map(|n| IpAddr::V4(Ipv4Addr::from(0x0a00_0000 | n)))
         .collect();
