@@ -162,9 +162,7 @@ impl GossipThread {
         let (view_sender, view) = watch::channel(Arc::new(ClusterView::default()));
         let (mode_sender, mode) = watch::channel(self.mode);
         let (limits_sender, limits) = watch::channel(Arc::new(self.limit_changes.clone()));
-        let problems = watch::Sender::default();
-        let credentials = watch::Sender::default();
-        let periods_without_share = watch::Sender::default();
+        let monitored_values = watch::Sender::default();
         let new_replicas = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
         let (membership_sender, membership_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
@@ -185,9 +183,7 @@ impl GossipThread {
             view: view.clone(),
             mode: mode.clone(),
             limit_changes: limits,
-            problems_by_replica: problems.subscribe(),
-            credential_digests: credentials.subscribe(),
-            periods_without_share: periods_without_share.subscribe(),
+            monitored_values: monitored_values.subscribe(),
             new_replicas: new_replicas.subscribe(),
             ready: signals.ready.subscribe(),
             exit_result: outcome,
@@ -200,9 +196,7 @@ impl GossipThread {
                 limits: limits_sender,
                 view: view_sender,
                 legacy_replicas: Arc::clone(&handle.legacy_replicas),
-                problems_by_replica: problems,
-                credential_digests: credentials,
-                periods_without_share,
+                monitored_values,
                 new_replicas,
                 commands: membership_commands,
             },

@@ -34,7 +34,7 @@ use crate::driver::clients::{PeerQuery, SurveyReplies};
 use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
-use crate::membership::task::{LegacyReplicas, MembershipCommand};
+use crate::membership::task::{LegacyReplicas, MembershipCommand, MonitoredValues};
 
 /// The maximum number of rows in one request for counts.
 const QUERY_ROWS_MAX: usize = 1_000;
@@ -60,9 +60,7 @@ pub struct ClusterHandle {
     pub(super) lease_health: Arc<ArcSwap<LeaseHealth>>,
     pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
-    pub(super) problems_by_replica: watch::Receiver<BTreeMap<ReplicaId, String>>,
-    pub(super) credential_digests: watch::Receiver<BTreeMap<ReplicaId, String>>,
-    pub(super) periods_without_share: watch::Receiver<BTreeMap<ReplicaId, String>>,
+    pub(super) monitored_values: watch::Receiver<MonitoredValues>,
     pub(super) new_replicas: watch::Receiver<BTreeSet<ReplicaId>>,
     pub(super) limit_changes: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
@@ -145,7 +143,7 @@ impl ClusterHandle {
     pub fn peers_lack_share(&self, period: Period) -> bool {
         let period = period.to_string();
         let view = Arc::clone(&self.view.borrow());
-        let published = self.periods_without_share.borrow();
+        let published = self.published(attributes::NO_SHARE_KEY);
         view.peers.iter().all(|(peer, _)| {
             published
                 .get(peer)
@@ -239,7 +237,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn credentials_digests(&self) -> BTreeMap<ReplicaId, String> {
-        self.credential_digests.borrow().clone()
+        self.published(attributes::CREDENTIALS_DIGEST_KEY)
     }
 
     /// Publishes the current addresses of this node's client listeners.
@@ -278,7 +276,7 @@ impl ClusterHandle {
     /// Returns the problems that each live node has published.
     #[must_use]
     pub fn troubles(&self) -> BTreeMap<ReplicaId, String> {
-        self.problems_by_replica.borrow().clone()
+        self.published(attributes::PROBLEMS_KEY)
     }
 
     /// Returns whether this node has caught up with one peer after joining, or has timed out waiting for one. Once true, it
@@ -455,6 +453,12 @@ impl ClusterHandle {
             Some(reason) => ClusterError::Stopped(reason),
             None => std::future::pending().await,
         }
+    }
+
+    /// Returns the value of each live node under `key`, which is one of [`attributes::MONITORED_KEYS`].
+    fn published(&self, key: &str) -> BTreeMap<ReplicaId, String> {
+        let values = self.monitored_values.borrow();
+        values.get(key).cloned().unwrap_or_default()
     }
 
     /// Publishes `value` under `key` of this node's membership state.

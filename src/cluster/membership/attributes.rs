@@ -28,9 +28,8 @@ pub(crate) const LIMIT_CHANGES_KEY: &str = "limits";
 /// Key of the reasons why a node is not ready for requests.
 pub(crate) const READINESS_KEY: &str = "ready";
 
-/// Key of a node's current problems, and the maximum accepted size of its value.
+/// Key of a node's current problems.
 pub(crate) const PROBLEMS_KEY: &str = "troubles";
-pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 
 /// A marker key that is present if the node's datagrams have sequence numbers. Weir's first release sends no sequence numbers.
 /// The value is ignored.
@@ -51,6 +50,11 @@ pub(crate) const CONFIG_DIGEST_KEY: &str = "config";
 pub(crate) const ADMIN_ADDRESS_KEY: &str = "admin";
 pub(crate) const LISTENERS_KEY: &str = "listen";
 const FRAME_VERSION_KEY: &str = "frames";
+
+/// The keys whose values the monitor reads as text.
+pub(crate) const MONITORED_KEYS: &[&str] = &[PROBLEMS_KEY, NO_SHARE_KEY, CREDENTIALS_DIGEST_KEY];
+/// The maximum accepted length of a value of [`MONITORED_KEYS`].
+const MONITORED_BYTES_MAX: usize = 8 << 10;
 
 /// The maximum accepted length of a peer's version or digest.
 const VALUE_BYTES_MAX: usize = 64;
@@ -106,9 +110,9 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
     }
 }
 
-/// Decodes the [`CREDENTIALS_DIGEST_KEY`] value.
-pub(crate) fn parse_credentials_digest(value: &str) -> Option<String> {
-    let is_valid = (1..=VALUE_BYTES_MAX).contains(&value.len());
+/// Returns a value of [`MONITORED_KEYS`], unless it is empty or too long.
+pub(crate) fn read_monitored(value: &str) -> Option<String> {
+    let is_valid = (1..=MONITORED_BYTES_MAX).contains(&value.len());
     is_valid.then(|| value.to_owned())
 }
 

@@ -23,7 +23,7 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, WindowLimits};
 use weir_telemetry::log::{debug, error, info, warn};
 
-use super::attributes::{self, CREDENTIALS_DIGEST_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY, MODE_KEY, ROSTER_KEY};
+use super::attributes::{self, HANDOFF_KEY, LIMIT_CHANGES_KEY, MODE_KEY, ROSTER_KEY};
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
@@ -123,9 +123,7 @@ pub(crate) struct MembershipChannels {
     pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
     pub(crate) view: watch::Sender<Arc<ClusterView>>,
     pub(crate) legacy_replicas: LegacyReplicas,
-    pub(crate) problems_by_replica: watch::Sender<BTreeMap<ReplicaId, String>>,
-    pub(crate) credential_digests: watch::Sender<BTreeMap<ReplicaId, String>>,
-    pub(crate) periods_without_share: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) monitored_values: watch::Sender<MonitoredValues>,
     pub(crate) new_replicas: watch::Sender<BTreeSet<ReplicaId>>,
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
@@ -260,15 +258,9 @@ impl Membership {
     async fn refresh_view(&mut self) {
         let records = &mut self.peer_records;
         let read = |chitchat: &mut Chitchat| {
-            let bounded =
-                |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
-            let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
-            self.channels.problems_by_replica.send_replace(problems);
-            let periods = live_values(chitchat, attributes::NO_SHARE_KEY, bounded);
-            self.channels.periods_without_share.send_replace(periods);
-            let parse_digest = attributes::parse_credentials_digest;
-            let digests = live_values(chitchat, CREDENTIALS_DIGEST_KEY, parse_digest);
-            self.channels.credential_digests.send_replace(digests);
+            let keys = attributes::MONITORED_KEYS.iter();
+            let values = keys.map(|key| (*key, live_values(chitchat, key, attributes::read_monitored)));
+            self.channels.monitored_values.send_replace(values.collect());
             let current = live_values(chitchat, attributes::SUPPORTS_CLIENT_SYNC_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
             let legacy = all.filter(|replica| !current.contains_key(replica));
@@ -549,6 +541,9 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
     let exited = || anyhow::anyhow!("the chitchat membership task exited unexpectedly");
     MembershipStopped(result.err().unwrap_or_else(exited))
 }
+
+/// The values that live nodes publish under [`attributes::MONITORED_KEYS`], by key.
+pub(crate) type MonitoredValues = BTreeMap<&'static str, BTreeMap<ReplicaId, String>>;
 
 /// The replicas whose version does not support per-client records. The membership task updates it before it publishes a view.
 pub(crate) type LegacyReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
