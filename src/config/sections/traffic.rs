@@ -54,8 +54,6 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> TrafficConfig {
     let (consumer_groups, consumers) = consumer::read_groups_and_consumers(root, &mut names, report);
-    let dns = dns::read(root);
-    dns.check(&root.at, report);
     let routing = routes::reader::read_routing(root, &mut names);
     let all_routes = routes::reader::read_route_defaults(root, &mut names, routing, report);
     let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS_MAX);
@@ -70,6 +68,8 @@ pub(crate) fn read(
         // Cloning drops the spare capacity of the route's vectors.
         routes.extend(route.iter().cloned());
     }
+    let dns = dns::read(root, &upstreams);
+    dns.check(&root.at, report);
     let at = root.locate("routes");
     if route_count + upstream_count == 0 && names.is_forward_auth_only {
         routes.push(RouteConfig {

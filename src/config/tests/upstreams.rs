@@ -173,7 +173,10 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
         ]
     );
     assert_eq!(
-        collect_config_errors(&format!("{}dns: {{ttl_min: 10m}}\n", yaml_with_upstream_keys(""))),
+        collect_config_errors(&format!(
+            "{}dns: {{ttl_min: 10m, ttl_max: 5m}}\n",
+            yaml_with_upstream_keys("")
+        )),
         ["w.yaml:1:1: dns: `ttl_min` is greater than `ttl_max`; lower `ttl_min` or raise `ttl_max`"]
     );
     let half = "node_id: a\nupstreams: [{name: u, targets: 'https://h', tls: {certificate: c}}]\n";
