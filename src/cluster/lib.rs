@@ -33,7 +33,7 @@ pub mod transport;
 
 pub use crypto::key_file::check_keys;
 pub use discovery::advertise::advertise_address;
-pub use discovery::status::{DiscoveryStatus, DnsNameStatus};
+pub use discovery::status::{DiscoveryStatus, DnsNameStatus, FormerMember, SilentAddress, SourceKind};
 pub use discovery::task::DynamicSeeds;
 pub use driver::clients::{PeerQuery, SurveyReplies, SurveyReply};
 pub use error::{ClusterError, DATAGRAM_BYTES_MIN};

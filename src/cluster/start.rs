@@ -1,6 +1,6 @@
 //! Loads the gossip keys, binds the socket and starts the gossip thread.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -10,7 +10,8 @@ use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{info, warn};
 
 use crate::crypto::seal::DatagramCipher;
-use crate::discovery::task::DynamicSeeds;
+use crate::discovery::advertise;
+use crate::discovery::task::{DiscoveryConfig, DynamicSeeds};
 use crate::error::{ClusterError, DATAGRAM_BYTES_MIN};
 use crate::handle::ClusterHandle;
 use crate::thread::{GossipThread, Signals};
@@ -59,6 +60,38 @@ impl Cluster {
         signals: Signals,
         seeds: Option<DynamicSeeds>,
     ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_discovering(config, me, limiter, signals, DiscoveryConfig::new(config, seeds))
+    }
+
+    /// Like [`Cluster::start_with_seeds`], but guesses `cluster.advertise` if it is unset and gossip listens on a wildcard address.
+    /// Discovery corrects a wrong guess.
+    ///
+    /// # Errors
+    /// Those of [`Cluster::start`].
+    pub async fn join(
+        config: &mut Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+        seeds: Option<DynamicSeeds>,
+    ) -> Result<ClusterHandle, ClusterError> {
+        let mut discovery = DiscoveryConfig::new(config, seeds);
+        let gossip = config.cluster.gossip;
+        if config.cluster.advertise.is_none() && gossip.ip().is_unspecified() {
+            let without_route = (Ipv4Addr::LOCALHOST, gossip.port()).into();
+            config.cluster.advertise = advertise::advertise_address(config).await.or(Some(without_route));
+            discovery.is_address_guessed = true;
+        }
+        Self::start_discovering(config, me, limiter, signals, discovery)
+    }
+
+    fn start_discovering(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+        discovery: DiscoveryConfig,
+    ) -> Result<ClusterHandle, ClusterError> {
         if config.sync.datagram_bytes < DATAGRAM_BYTES_MIN {
             return Err(ClusterError::DatagramTooSmall(config.sync.datagram_bytes));
         }
@@ -77,7 +110,7 @@ impl Cluster {
         let envelope = Arc::new(ArcSwap::from_pointee(envelope));
         let watched_keys = config.cluster.key_file.clone().zip(keyring);
         let mut thread = GossipThread::new(config, me, advertise, envelope, watched_keys);
-        thread.peer_sources.dynamic_seeds = seeds;
+        thread.peer_sources = discovery;
         if let Some(file) = snapshot::SnapshotFile::from_config(config) {
             thread.restore_from_store(snapshot::SnapshotStore::new(file), &limiter);
         }

@@ -117,7 +117,7 @@ impl GossipThread {
             roster: roster_config(config),
             datagram_bytes_max: config.sync.datagram_bytes,
             needs_dns_majority: config.bounded.min_roster_by_dns,
-            peer_sources: DiscoveryConfig::new(config),
+            peer_sources: DiscoveryConfig::new(config, None),
             join_grace: config.cluster.join_grace,
             has_bounded_rules: config.has_bounded_rules(),
             envelope,
@@ -233,6 +233,7 @@ impl GossipThread {
         let clock = Clock::start();
         let me = self.membership.me.clone();
         let advertise = self.membership.advertise;
+        let bound = socket.address;
         let cluster_id = self.membership.cluster_id.clone();
         let transport = Transport::new(socket, Arc::clone(&self.envelope), self.datagram_bytes_max)?;
         let transport = Arc::new(transport);
@@ -242,6 +243,7 @@ impl GossipThread {
         let sender = Sender::new(Arc::clone(&transport));
         let counters = Arc::clone(limiter.counters());
         let gossip_transport = GossipTransport::new(sender, inbox, handshakes, clock, counters);
+        let senders = gossip_transport.senders.clone();
         let membership = Membership::start(
             self.membership,
             gossip_transport,
@@ -251,7 +253,7 @@ impl GossipThread {
             (clock, bypass),
         )
         .await?;
-        let (discovery, found) = Discovery::new(&self.peer_sources, advertise);
+        let (discovery, found) = Discovery::new(&self.peer_sources, bound, advertise, senders);
         let escrow = EscrowDriver::new(
             me.clone(),
             self.roster,

@@ -95,37 +95,36 @@ impl Startup {
     /// # Errors
     /// Those of [`Cluster::start`]; nothing is left running.
     pub async fn join(
-        self,
+        mut self,
         config: &mut Config,
         seeds: Option<DynamicSeeds>,
         sources: MonitorSources,
     ) -> Result<Node, ClusterError> {
-        if config.cluster.advertise.is_none() {
-            config.cluster.advertise = weir_cluster::advertise_address(config).await;
-        }
-        self.start(config, sources, |replica, limiter, signals| {
-            Cluster::start_with_seeds(config, replica, limiter, signals, seeds)
-        })
+        let signals = std::mem::take(&mut self.gossip_signals);
+        let cluster = Cluster::join(
+            config,
+            self.replica.clone(),
+            Arc::clone(&self.limiter),
+            signals,
+            seeds,
+        )
+        .await?;
+        Ok(self.start_monitor(config, sources, cluster))
     }
 
     /// Starts a node that opens no port and never has peers. `config` must have no seeds or DNS names.
     ///
     /// # Errors
     /// Those of [`Cluster::start_isolated`].
-    pub fn start_isolated(self, config: &Config, sources: MonitorSources) -> Result<Node, ClusterError> {
-        self.start(config, sources, |replica, limiter, signals| {
-            Cluster::start_isolated(config, replica, limiter, signals)
-        })
+    pub fn start_isolated(mut self, config: &Config, sources: MonitorSources) -> Result<Node, ClusterError> {
+        let signals = std::mem::take(&mut self.gossip_signals);
+        let cluster =
+            Cluster::start_isolated(config, self.replica.clone(), Arc::clone(&self.limiter), signals)?;
+        Ok(self.start_monitor(config, sources, cluster))
     }
 
-    fn start(
-        self,
-        config: &Config,
-        sources: MonitorSources,
-        start_gossip: impl FnOnce(ReplicaId, Arc<Limiter>, Signals) -> Result<ClusterHandle, ClusterError>,
-    ) -> Result<Node, ClusterError> {
+    fn start_monitor(self, config: &Config, sources: MonitorSources, cluster: ClusterHandle) -> Node {
         let (replica, limiter) = (self.replica, self.limiter);
-        let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), self.gossip_signals)?;
         let cluster = Arc::new(cluster);
         let (this, handle) = (replica.clone(), Arc::clone(&cluster));
         let monitor = Monitor::new(config, this, Arc::clone(&limiter), handle, sources);
@@ -138,14 +137,14 @@ impl Startup {
         let mut monitoring = JoinSet::new();
         monitoring.spawn(Arc::clone(&monitor).run());
         monitoring.spawn(Arc::clone(&monitor).serve_surveys());
-        Ok(Node {
+        Node {
             replica,
             limiter,
             gossip_waker: self.gossip_waker,
             cluster,
             monitor,
             _monitor_task: monitoring,
-        })
+        }
     }
 }
 

@@ -7,10 +7,12 @@
 //! - `task`: the loop that passes addresses to chitchat.
 //! - `scheduler`: decides when to resolve a name or contact an address.
 //! - `dns`: resolves the names.
+//! - `contacts`: tracks which addresses answer.
 //! - `status`: the results so far.
 //! - `advertise`: the address at which peers reach this node.
 
 pub(crate) mod advertise;
+mod contacts;
 mod dns;
 mod scheduler;
 pub(crate) mod status;

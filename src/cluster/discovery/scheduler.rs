@@ -7,8 +7,9 @@ use std::time::Duration;
 use rand::Rng;
 use weir_io::resolver::{CacheBypassFlags, ResolveError};
 
+use super::contacts::Listing;
 use super::dns::ResolvedPeers;
-use super::status::{DiscoveryStatus, DnsNameStatus};
+use super::status::{DiscoveryStatus, DnsNameStatus, SourceKind};
 
 /// The initial and the maximum delay between lookups while no peer is known.
 const LOOKUP_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -262,9 +263,36 @@ impl Scheduler {
         self.addresses_to_contact.pop_first()
     }
 
-    /// Returns the current results of discovery.
+    /// Returns the addresses that any source lists.
+    pub(super) fn listed(&self) -> BTreeSet<SocketAddr> {
+        self.sources
+            .iter()
+            .flat_map(|source| &source.addresses)
+            .copied()
+            .collect()
+    }
+
+    /// Returns the addresses of each source.
+    pub(super) fn listings(&self) -> impl Iterator<Item = Listing<'_>> {
+        self.sources.iter().enumerate().map(|(index, source)| Listing {
+            kind: match source.is_service {
+                true => SourceKind::Dns,
+                false if index < self.configured_source_count => SourceKind::Seed,
+                false => SourceKind::Dynamic,
+            },
+            seed_name: (!source.is_service && !source.is_literal_address).then_some(source.name.as_str()),
+            addresses: &source.addresses,
+        })
+    }
+
+    /// Returns the known addresses of this node.
+    pub(super) fn local_addresses(&self) -> &BTreeSet<SocketAddr> {
+        &self.local_addresses
+    }
+
+    /// Returns the current results of the lookups, without the silent addresses.
     pub(super) fn status(&self) -> DiscoveryStatus {
-        let distinct: BTreeSet<_> = self.sources.iter().flat_map(|source| &source.addresses).collect();
+        let distinct = self.listed();
         // Count this node even if no source lists it. Otherwise, a single seed that names another node would look like a
         // one-node cluster.
         let lacks_own =
@@ -273,7 +301,8 @@ impl Scheduler {
         let names = self.sources.iter().filter(|source| !source.is_literal_address);
         DiscoveryStatus {
             addresses: distinct.len() + usize::from(lacks_own),
-            listed: distinct.into_iter().copied().collect(),
+            listed: distinct.into_iter().collect(),
+            silent: Vec::new(),
             names: names.map(PeerSource::status).collect(),
             lookups: [("answered", answered), ("nothing", nothing), ("failed", failed)],
             alone_since: self.alone_since,

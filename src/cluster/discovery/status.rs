@@ -1,5 +1,6 @@
 //! The results of discovery, for readiness, bounded mode and the admin API.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ pub struct DiscoveryStatus {
     pub alone_since: Option<Duration>,
     /// The addresses that seeds and DNS names list.
     pub(crate) listed: Vec<SocketAddr>,
+    /// The listed addresses at which no member answers.
+    pub(crate) silent: Vec<SilentAddress>,
     /// Whether every source of peer addresses lists only this node. Also true if there are no sources. For a DNS name, two
     /// consecutive answers must list only this node.
     pub(crate) dns_lists_only_self: bool,
@@ -23,6 +26,61 @@ pub struct DiscoveryStatus {
     pub(crate) dns_omits_self: bool,
     /// The number of nodes that the names in `cluster.dns` list; `None` until every name has listed at least one node.
     pub(crate) dns_node_count: Option<usize>,
+}
+
+impl DiscoveryStatus {
+    /// Returns the listed addresses at which no member answers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn silent_addresses(&self) -> &[SilentAddress] {
+        &self.silent
+    }
+}
+
+/// An address that discovery lists, and at which no member answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SilentAddress {
+    /// The address.
+    pub address: SocketAddr,
+    /// The kind of source that lists it.
+    pub source: SourceKind,
+    /// `HOST:PORT` of the seed that resolves to it, if that is a name.
+    pub seed_name: Option<String>,
+    /// Whether the silence has lasted longer than a restart does.
+    pub is_overdue: bool,
+    /// The state of the last member at the address, if one is known.
+    pub former_member: Option<FormerMember>,
+}
+
+impl fmt::Display for SilentAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.seed_name.as_deref().and_then(|name| name.rsplit_once(':')) {
+            Some((host, _)) => write!(f, "{} ({host})", self.address),
+            None => write!(f, "{}", self.address),
+        }
+    }
+}
+
+/// The kind of a source of peer addresses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourceKind {
+    /// An entry of `cluster.seeds`.
+    Seed,
+    /// A name in `cluster.dns`.
+    Dns,
+    /// The [dynamic seeds](crate::DynamicSeeds).
+    Dynamic,
+}
+
+/// The state of a member that is no longer live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FormerMember {
+    /// It has recently left in an orderly shutdown.
+    Left,
+    /// It stopped answering without leaving, and membership still lists it.
+    Unreachable,
+    /// It stopped answering without leaving, and membership has forgotten it.
+    Lost,
 }
 
 /// The lookup result of a DNS name used for peer discovery.

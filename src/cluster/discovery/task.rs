@@ -1,10 +1,11 @@
 //! The discovery loop: runs the lookups that the scheduler requests, and passes the addresses to chitchat.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chitchat::ChitchatHandle;
+use chitchat::{Chitchat, ChitchatHandle};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
@@ -13,11 +14,14 @@ use weir_config::Config;
 use weir_core::membership::ClusterView;
 use weir_telemetry::log::{debug, info, warn};
 
-use super::advertise::source_ip_for;
+use super::advertise::{KnownPeers, Routes, is_on_this_host};
+use super::contacts::ContactLog;
 use super::dns::PeerResolver;
 use super::scheduler::Scheduler;
 use super::status::DiscoveryStatus;
 use crate::clock::Clock;
+use crate::membership::addresses;
+use crate::membership::chitchat_transport::MessageSenders;
 
 /// The maximum sleep of the loop. A DNS answer or a membership change ends it earlier.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
@@ -27,8 +31,13 @@ pub(crate) struct Discovery {
     scheduler: Scheduler,
     resolver: PeerResolver,
     dynamic_seeds: Option<DynamicSeeds>,
-    /// The gossip port, if gossip listens on a wildcard address. Discovered addresses with this port may belong to this node.
-    wildcard_bind_port: Option<u16>,
+    contacts: ContactLog,
+    senders: MessageSenders,
+    /// The address that gossip listens on.
+    bound: SocketAddr,
+    advertised: SocketAddr,
+    /// Whether `advertised` is a guess that no listed peer has confirmed yet.
+    is_address_guessed: bool,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
 
@@ -38,29 +47,31 @@ pub(crate) struct DiscoveryConfig {
     seeds: Vec<String>,
     dns_names: Vec<String>,
     name_servers: Vec<SocketAddr>,
-    binds_wildcard: bool,
-    pub(crate) dynamic_seeds: Option<DynamicSeeds>,
+    pub(crate) is_address_guessed: bool,
+    dynamic_seeds: Option<DynamicSeeds>,
 }
 
 impl DiscoveryConfig {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config, dynamic_seeds: Option<DynamicSeeds>) -> Self {
         Self {
             seeds: config.cluster.seeds.clone(),
             dns_names: config.cluster.dns.clone(),
             name_servers: config.dns.servers.clone(),
-            binds_wildcard: config.cluster.gossip.ip().is_unspecified(),
-            dynamic_seeds: None,
+            is_address_guessed: false,
+            dynamic_seeds,
         }
     }
 }
 
 impl Discovery {
-    /// Creates the discovery task, and a receiver for its status. `own` is the address of this node.
+    /// Creates the discovery task, and a receiver for its status. This node listens on `bound`.
     pub(crate) fn new(
         config: &DiscoveryConfig,
-        own: SocketAddr,
+        bound: SocketAddr,
+        advertised: SocketAddr,
+        senders: MessageSenders,
     ) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
-        let mut scheduler = Scheduler::new(&config.seeds, &config.dns_names, own);
+        let mut scheduler = Scheduler::new(&config.seeds, &config.dns_names, advertised);
         if let Some(seeds) = &config.dynamic_seeds {
             scheduler.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
         }
@@ -69,7 +80,11 @@ impl Discovery {
             scheduler,
             resolver: PeerResolver::new(&config.name_servers),
             dynamic_seeds: config.dynamic_seeds.clone(),
-            wildcard_bind_port: config.binds_wildcard.then_some(own.port()),
+            contacts: ContactLog::default(),
+            senders,
+            bound,
+            advertised,
+            is_address_guessed: config.is_address_guessed,
             status,
         };
         (discovery, receiver)
@@ -84,17 +99,21 @@ impl Discovery {
     ) {
         let mut rng = StdRng::from_os_rng();
         let mut lookups = JoinSet::new();
+        let mut senders = self.senders.subscribe();
         loop {
             let now = clock.monotonic();
             self.scheduler.handle_timeout(now, &mut rng);
             while let Some(query) = self.scheduler.poll_query() {
                 lookups.spawn(self.resolver.look_up(query));
             }
-            while let Some(address) = self.scheduler.poll_address_to_contact() {
-                if self.is_local(address) {
-                    self.scheduler.add_local_address(address);
-                    continue;
-                }
+            let due = self.take_addresses_to_contact();
+            // Before the handshakes, so that the first one already carries a corrected address.
+            let current = Arc::clone(&view.borrow());
+            chitchat
+                .with_chitchat(|it| self.update_addresses(it, &current))
+                .await;
+            for address in due {
+                self.record_contact(address, now);
                 debug!(%address, "starting membership handshake with a discovered address");
                 if chitchat.gossip(address).is_err() {
                     // chitchat has stopped, which means that the node is stopping too.
@@ -112,6 +131,7 @@ impl Discovery {
                     let live = view.peers.iter().map(|(_, address)| *address);
                     self.scheduler.handle_live_peers(live, clock.monotonic());
                 }
+                Ok(()) = senders.changed() => {}
                 Some(seeds) = next_seeds(self.dynamic_seeds.as_mut()) => {
                     self.scheduler.handle_dynamic_seeds(&seeds, clock.monotonic());
                 }
@@ -122,15 +142,80 @@ impl Discovery {
         }
     }
 
+    /// Returns the addresses that are due for a handshake, except for this node's own.
+    fn take_addresses_to_contact(&mut self) -> Vec<SocketAddr> {
+        let mut due = Vec::new();
+        while let Some(address) = self.scheduler.poll_address_to_contact() {
+            match self.is_local(address) {
+                true => self.scheduler.add_local_address(address),
+                false => due.push(address),
+            }
+        }
+        due
+    }
+
     /// Returns whether `address` is another address of this node. In a dual-stack cluster, DNS lists both addresses of each
     /// pod.
     fn is_local(&self, address: SocketAddr) -> bool {
-        self.wildcard_bind_port == Some(address.port()) && source_ip_for(address) == Some(address.ip())
+        let is_covered = self.bound.ip().is_unspecified() && self.bound.port() == address.port();
+        address == self.bound || is_covered && is_on_this_host(address)
+    }
+
+    fn record_contact(&mut self, address: SocketAddr, now: Duration) {
+        // An answer adds the sender again, which wakes this task.
+        self.senders.send_if_modified(|senders| {
+            senders.remove(&address);
+            false
+        });
+        // Debian resolves a host's own name to loopback, where a node with a specific address does not listen.
+        let is_own_name = address.ip().is_loopback() && address.port() == self.bound.port();
+        if !is_own_name {
+            self.contacts.record_contact(address, now);
+        }
+    }
+
+    /// Records which addresses have answered, and publishes those of this node.
+    fn update_addresses(&mut self, chitchat: &mut Chitchat, view: &ClusterView) {
+        let listed = self.scheduler.listed();
+        let local = self.scheduler.local_addresses();
+        self.contacts
+            .handle_members(&view.members, &addresses::of_live_nodes(chitchat));
+        self.contacts
+            .handle_answers(&self.senders.borrow(), &(&listed - local));
+        let aliases = &listed & local;
+        if self.is_address_guessed {
+            self.correct_advertised_address(listed);
+        }
+        addresses::publish(chitchat, self.advertised, aliases);
+    }
+
+    fn correct_advertised_address(&mut self, listed: BTreeSet<SocketAddr>) {
+        let peers = KnownPeers {
+            silent: listed
+                .iter()
+                .copied()
+                .filter(|it| self.contacts.is_silent(it))
+                .collect(),
+            listed: Vec::from_iter(listed),
+            senders: self.senders.borrow().clone(),
+        };
+        let routes = Routes::of_host(self.bound);
+        let ip = routes.correct(self.advertised.ip(), &peers);
+        if ip != self.advertised.ip() {
+            info!(%ip, previous = %self.advertised.ip(), "another interface routes to the peers; advertising its address");
+            self.advertised.set_ip(ip);
+            self.scheduler.add_local_address(self.advertised);
+        }
+        // A confirmed address stays, so that a tunnel that is briefly down does not move the node to the default route.
+        self.is_address_guessed = !routes.is_confirmed(ip, &peers);
     }
 
     /// Publishes the discovery status, and logs the changes.
     fn publish_status(&self) {
-        let status = self.scheduler.status();
+        let status = DiscoveryStatus {
+            silent: self.contacts.silent(self.scheduler.listings()),
+            ..self.scheduler.status()
+        };
         let previous = Arc::clone(&self.status.borrow());
         if *previous == status {
             return;

@@ -52,6 +52,7 @@ pub struct ClusterHandle {
     pub(super) coverage_history: Mutex<CoverageHistory>,
     pub(super) legacy_replicas: LegacyReplicas,
     pub(super) peer_queries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
+    /// The address that was advertised at startup.
     pub(super) address: SocketAddr,
     pub(super) cluster_id: String,
     pub(super) datagram_cipher: Arc<ArcSwap<DatagramCipher>>,
@@ -88,7 +89,9 @@ impl ClusterHandle {
     /// Returns the gossip address that is advertised to peers, with the bound port.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
-        self.address
+        let view = self.view.borrow();
+        let this = view.members.iter().find(|member| member.is_self);
+        this.map_or(self.address, |member| member.address)
     }
 
     /// Replaces the gossip keys of a node that does not read them from a file.

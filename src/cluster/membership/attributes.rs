@@ -15,6 +15,10 @@ pub(crate) const SUSPENSION_KEY: &str = "mode-suspension-1";
 /// The key whose value says whether the node is staying, is leaving or has left.
 pub(crate) const PRESENCE_KEY: &str = "leaving";
 
+/// Key of a node's advertised gossip address and its other listed ones, separated by commas. Absent if the address in the chitchat
+/// ID is the only one. Versions up to 0.7.0 ignore it.
+pub(crate) const ADDRESSES_KEY: &str = "addresses-1";
+
 /// Keys of the roster record and the handoff record.
 pub(crate) const ROSTER_KEY: &str = "roster";
 pub(crate) const HANDOFF_KEY: &str = "estate";

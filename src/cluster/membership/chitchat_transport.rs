@@ -4,6 +4,7 @@
 //! queue that the gossip thread's receive loop fills. `recv` keeps no state across its await, because chitchat cancels it in a
 //! `select!`. Redundant messages are not sent.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -11,14 +12,17 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport as ChitchatTransport};
 use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
-use tokio::sync::mpsc;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+use tokio::sync::{mpsc, watch};
 use weir_core::counters::Counters;
 use weir_core::table::CapacityLoss;
 use weir_telemetry::log::debug;
 
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::HandshakeFilter;
-use super::member_limit;
+use super::{addresses, member_limit};
 use crate::clock::Clock;
 use crate::transport::socket::Sender;
 
@@ -26,11 +30,19 @@ use crate::transport::socket::Sender;
 /// the next gossip round repairs the loss.
 pub(crate) const INBOX_MESSAGES_MAX: usize = 256;
 
+/// The maximum number of peers that get one handshake: as many as chitchat selects in a round.
+const HANDSHAKE_FANOUT_MAX: usize = 3;
+/// The size at which [`MessageSenders`] starts over: several times the largest cluster.
+const SENDERS_MAX: usize = 4_096;
+
 /// The encoding of an ACK with an empty delta, which chitchat sends in every handshake without changes.
 const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
 
 /// The sender's address and the bytes of a received membership message.
 pub(crate) type InboxMessage = (SocketAddr, Vec<u8>);
+
+/// The addresses from which membership messages have arrived. Subscribers are notified of a new one.
+pub(crate) type MessageSenders = watch::Sender<BTreeSet<SocketAddr>>;
 
 /// The shared chitchat state. The cell starts empty, because the socket must be created before chitchat.
 type ChitchatCell = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
@@ -40,6 +52,7 @@ pub(crate) struct GossipTransport {
     socket: Mutex<Option<GossipSocket>>,
     chitchat: ChitchatCell,
     pub(crate) receipts: DepartureReceipts,
+    pub(crate) senders: MessageSenders,
 }
 
 impl GossipTransport {
@@ -51,6 +64,7 @@ impl GossipTransport {
         counters: Arc<Counters>,
     ) -> Self {
         let (members, receipts) = (ChitchatCell::default(), DepartureReceipts::default());
+        let senders = MessageSenders::default();
         let socket = GossipSocket {
             sender,
             inbox,
@@ -58,13 +72,16 @@ impl GossipTransport {
             clock,
             chitchat: Arc::clone(&members),
             receipts: receipts.clone(),
+            senders: senders.clone(),
             counters,
+            rng: StdRng::from_os_rng(),
             send_buffer: Vec::new(),
         };
         Self {
             socket: Mutex::new(Some(socket)),
             chitchat: members,
             receipts,
+            senders,
         }
     }
 
@@ -92,11 +109,36 @@ struct GossipSocket {
     clock: Clock,
     chitchat: ChitchatCell,
     receipts: DepartureReceipts,
+    senders: MessageSenders,
     counters: Arc<Counters>,
+    rng: StdRng,
     send_buffer: Vec<u8>,
 }
 
 impl GossipSocket {
+    /// Returns the recipients of a handshake that chitchat addresses to `to`.
+    fn handshake_recipients(&mut self, to: SocketAddr) -> Vec<SocketAddr> {
+        let chitchat = self.chitchat.get().and_then(|it| it.try_lock().ok());
+        let all = chitchat.map_or_else(|| [to].into(), |it| addresses::destinations(&it, to));
+        let mut chosen = all
+            .into_iter()
+            .choose_multiple(&mut self.rng, HANDSHAKE_FANOUT_MAX);
+        chosen.retain(|peer| {
+            self.handshake_filter
+                .needs_handshake(*peer, self.clock.monotonic())
+        });
+        chosen
+    }
+
+    fn record_sender(&self, from: SocketAddr) {
+        self.senders.send_if_modified(|senders| {
+            if senders.len() >= SENDERS_MAX {
+                senders.clear();
+            }
+            senders.insert(from)
+        });
+    }
+
     /// Decodes the message in `bytes`, omitting the members that exceed the member limit.
     fn decode_message(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
         // All other users of the lock run on this thread, and do not hold it across an await.
@@ -113,8 +155,11 @@ impl GossipSocket {
 #[async_trait]
 impl Socket for GossipSocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        let is_handshake = matches!(message, ChitchatMessage::Syn { .. });
-        if is_handshake && !self.handshake_filter.needs_handshake(to, self.clock.monotonic()) {
+        let recipients = match message {
+            ChitchatMessage::Syn { .. } => self.handshake_recipients(to),
+            _ => vec![to],
+        };
+        if recipients.is_empty() {
             return Ok(());
         }
         if has_changes(&message) {
@@ -125,7 +170,9 @@ impl Socket for GossipSocket {
         self.send_buffer.clear();
         message.serialize(&mut self.send_buffer);
         if self.send_buffer != EMPTY_ACK {
-            self.sender.send_message(to, &self.send_buffer).await;
+            for recipient in recipients {
+                self.sender.send_message(recipient, &self.send_buffer).await;
+            }
         }
         Ok(())
     }
@@ -140,6 +187,7 @@ impl Socket for GossipSocket {
                 continue;
             }
             if let Some(message) = self.decode_message(&mut bytes) {
+                self.record_sender(from);
                 let now = self.clock.monotonic();
                 match message {
                     ChitchatMessage::Syn { .. } => self.handshake_filter.record_syn(from, now),

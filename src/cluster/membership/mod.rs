@@ -2,12 +2,14 @@
 //!
 //! - `task`: runs chitchat, and publishes the view of the members.
 //! - `attributes`: the key-values that a node publishes.
+//! - `addresses`: the current gossip addresses of each node.
 //! - `node_states`, `record_cache`: read the key-values of peers.
 //! - `chitchat_transport`: adapts the gossip socket to chitchat.
 //! - `handshake_filter`: skips redundant handshakes.
 //! - `member_limit`: keeps the member list within one message.
 //! - `departure_receipts`: confirms that a peer knows of this node's departure.
 
+pub(crate) mod addresses;
 pub(crate) mod attributes;
 pub(crate) mod chitchat_transport;
 mod departure_receipts;

@@ -8,8 +8,8 @@ use weir_core::membership::{Attributes, MemberReport};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::log::debug;
 
-use super::attributes;
 use super::record_cache::PeerRecords;
+use super::{addresses, attributes};
 
 pub(super) fn read_members(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<MemberReport> {
     let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
@@ -72,7 +72,8 @@ fn read_member(
         debug!(id = ?id, "ignoring member with an invalid node ID");
         return None;
     };
-    if id.gossip_advertise_addr.port() == 0 || id.gossip_advertise_addr.ip().is_unspecified() {
+    let address = addresses::advertised(id, state);
+    if address.port() == 0 || address.ip().is_unspecified() {
         debug!(id = ?id, "ignoring member without a usable address");
         return None;
     }
@@ -88,7 +89,7 @@ fn read_member(
     };
     Some(MemberReport {
         replica,
-        address: id.gossip_advertise_addr,
+        address,
         is_live: live,
         // Keys arrive in the order of publication. Once a node's version key has arrived, its sequence number key has arrived
         // too, if the node has one.

@@ -23,7 +23,7 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, WindowLimits};
 use weir_telemetry::log::{debug, error, info, warn};
 
-use super::attributes::{self, HANDOFF_KEY, LIMIT_CHANGES_KEY, MODE_KEY, ROSTER_KEY};
+use super::attributes::{self, ADDRESSES_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY, MODE_KEY, ROSTER_KEY};
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
@@ -114,7 +114,7 @@ pub(crate) struct Membership {
     missing_node_cursor: usize,
     state_changed: Arc<Notify>,
     // Dropping these handles cancels the subscriptions to chitchat's key changes.
-    _listeners: [ListenerHandle; 4],
+    _listeners: [ListenerHandle; 5],
 }
 
 /// The channels between the membership task and the rest of the node.
@@ -151,7 +151,14 @@ impl Membership {
         let wake = Arc::clone(&changed);
         let subscribe = |chitchat: &mut Chitchat| {
             // Changes of these keys must not wait for the next periodic refresh.
-            [MODE_KEY, ROSTER_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY].map(|key| {
+            [
+                MODE_KEY,
+                ROSTER_KEY,
+                HANDOFF_KEY,
+                LIMIT_CHANGES_KEY,
+                ADDRESSES_KEY,
+            ]
+            .map(|key| {
                 let wake = Arc::clone(&wake);
                 chitchat.subscribe_event(key, move |_| wake.notify_one())
             })

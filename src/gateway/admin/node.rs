@@ -127,6 +127,9 @@ impl Node for NodeParts {
 
     fn config(&self) -> serde_json::Value {
         let mut config = self.config.load().to_json();
+        if let Some(address) = config.pointer_mut("/cluster/advertise") {
+            *address = self.cluster.gossip_address().to_string().into();
+        }
         let live = self.overrides_json();
         if live.as_array().is_some_and(|changed| !changed.is_empty()) {
             config["live_limits"] = live;

@@ -50,12 +50,11 @@ impl ExplicitSettings {
             choose_gossip_address(config, sockets.address().ip()).await;
         }
         let conventional = environment.service_name();
-        let has_seeds = !config.cluster.seeds.is_empty() || !config.cluster.dns.is_empty();
         let grpc = sockets.grpc_address().filter(|it| !it.ip().is_loopback());
         let search = match (self.peer_service.as_deref(), grpc) {
             (Some("off"), _) => None,
             (Some(address), _) => Some(PeerSearch::with_fixed_address(address.to_owned())),
-            (None, _) if has_seeds => None,
+            (None, _) if has_seeds(config) => None,
             (None, Some(grpc)) => Some(PeerSearch::from_pod(pod, conventional, grpc.port()).await),
             // No Service leads to a loopback address or a Unix socket.
             (None, None) => Some(PeerSearch::default()),
@@ -68,6 +67,10 @@ impl ExplicitSettings {
         }
         search
     }
+}
+
+fn has_seeds(config: &Config) -> bool {
+    !config.cluster.seeds.is_empty() || !config.cluster.dns.is_empty()
 }
 
 /// Returns the pod that this process runs in; blocks.
@@ -92,6 +95,10 @@ async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     }
     let mut local = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
     if local.is_none() {
+        if has_seeds(config) {
+            // Discovery chooses the address, and corrects it if necessary.
+            return;
+        }
         // The port is used only to look up the network route. Any port other than 0 works.
         let mut probe = config.clone();
         probe.cluster.gossip.set_port(1);
