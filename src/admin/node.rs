@@ -193,7 +193,8 @@ pub trait ClientAdmin: Send + Sync {
     /// Returns the rules and deny lists that can deny the client `name` by other attributes. The rules in `checked` have counted
     /// it under this name.
     fn unchecked_rules(&self, name: &str, checked: &[&str]) -> Vec<String>;
-    /// Returns the nodes that have stopped responding without leaving the cluster. Queries skip them.
+    /// Returns the nodes that have stopped responding without leaving the cluster, and the addresses of listed nodes that are
+    /// missing. Queries skip them.
     fn unreachable_peers(&self) -> Vec<String>;
     /// Returns the nodes that may have served requests after `start`, including those that membership has forgotten.
     fn nodes_since(&self, start: UnixMillis) -> Vec<String>;

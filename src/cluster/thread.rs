@@ -175,6 +175,7 @@ impl GossipThread {
             legacy_replicas: Arc::default(),
             peer_queries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
+            rejected_senders: socket.rejected_senders.clone(),
             cluster_id: self.membership.cluster_id.clone(),
             datagram_cipher: Arc::clone(&self.envelope),
             flusher: signals.flusher.clone(),

@@ -55,9 +55,9 @@ impl Problem {
                     unreachable.push(node);
                     continue;
                 }
-                Detected::Alone => Self::NoPeers,
+                Detected::Alone { .. } => Self::NoPeers,
                 Detected::DuplicateNodeId => Self::DuplicateNodeId,
-                Detected::ConfigurationDiffers { peers } => Self::ConfigurationDiffers(peers),
+                Detected::ConfigurationDiffers { peers, .. } => Self::ConfigurationDiffers(peers),
                 Detected::ConcurrencyNotEnforced { .. } => Self::ConcurrencyNotEnforced(unenforced()),
                 Detected::TableFull { .. }
                 | Detected::CountsMerged { .. }

@@ -9,7 +9,7 @@ function showNodes(status) {
   fill("nodes", status.nodes.map((node, place) => [
     [node.node_id, place ? [] : [" ", badge("quiet", "this node")]], nodeState(node), node.mode ?? "?",
     node.config_digest === null ? "?" : node.config_matches ? "same" : badge("soon", "differs"),
-    node.version ?? "?", node.listen_address ?? "?",
+    node.version ?? "?", node.gossip_address ?? "?", node.listen_address ?? "?",
     node.state === "dead" || node.clock_offset_ms === null ? "?" : `${node.clock_offset_ms} ms`,
   ]));
 }

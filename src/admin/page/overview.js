@@ -6,6 +6,8 @@ const CHART_SPAN = [30000, 300000];
 const READING_GAP_MIN = 1000;
 // These keep the overview on one screen.
 const OVERVIEW_ROWS = { nodes: 5, clients: 5, findings: 2 };
+// The findings about nodes that the status does not list.
+const SPLIT_CODES = ["alone", "seed-silent", "gossip-rejected", "duplicate-node-id"];
 const OUTCOMES = ["admitted", "denied"];
 // The last response of `/v1/traffic`. Each node also has its `rates`, from its second reading on.
 let traffic = { at: 0, nodes: [] };
@@ -74,6 +76,7 @@ function showChart(status) {
   show("chart-scale", [top, top / 2, 0].map((rate) => colored("", `${number(rate)}/s`)));
   show("chart-times", [`${lasting(span / 1000)} ago`, `${lasting(span / 2000)} ago`, "now"].map((text) => colored("", text)));
   const missing = status.nodes.filter((node) => !traffic.nodes.some((other) => isSameRun(other, node))).map((node) => node.node_id);
+  if (!missing.length && urgentFindings(status).some(({ code }) => SPLIT_CODES.includes(code))) missing.push("the missing nodes");
   show("totals-scope", missing.length ? `Without ${missing.join(", ")}` : "All nodes, each since its start");
   show("limits-scope", missing.length ? "Some denials may be missing" : "");
   byId("totals-scope").className = missing.length ? "soon" : "";

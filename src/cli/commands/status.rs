@@ -1,9 +1,10 @@
 //! `weir status`: prints the nodes of the cluster, and the problems that need attention.
 
+use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use http::Method;
-use weir_admin::status::{StatusInputs, build_status_view};
+use weir_admin::status::{StatusInputs, build_status_view, join_names};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
@@ -74,7 +75,25 @@ fn render(status: &StatusView) -> String {
     }
     out.push('\n');
     out.push_str(&node_table(status));
+    out.extend(loopback_listener_hint(status));
     out
+}
+
+/// Explains a loopback listener on a node that gossips with other hosts. It is no finding, because a proxy on the same host
+/// needs no more.
+fn loopback_listener_hint(status: &StatusView) -> Option<String> {
+    let is_loopback = |address: Option<&str>| Some(address?.parse::<SocketAddr>().ok()?.ip().is_loopback());
+    let nodes = status.nodes.iter().map(|row| &row.node).filter(|node| {
+        is_loopback(node.listen_address.as_deref()) == Some(true)
+            && is_loopback(node.gossip_address.as_deref()) == Some(false)
+    });
+    let names = Vec::from_iter(nodes.map(|node| sanitize(&node.node_id).into_owned()));
+    (!names.is_empty()).then(|| {
+        format!(
+            "\nOnly clients on the same host can reach the LISTEN address of {}. For other hosts, set `listen` (--listen) to 0.0.0.0:PORT.\n",
+            join_names(names.into_iter())
+        )
+    })
 }
 
 fn headline(status: &StatusView) -> String {
@@ -100,7 +119,7 @@ fn headline(status: &StatusView) -> String {
 
 fn node_table(status: &StatusView) -> String {
     let mut table = table_with_header([
-        "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "LISTEN", "ADMIN",
+        "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "GOSSIP", "LISTEN", "ADMIN",
     ]);
     for (index, row) in status.nodes.iter().enumerate() {
         let node = &row.node;
@@ -125,6 +144,7 @@ fn node_table(status: &StatusView) -> String {
             config.to_owned(),
             clock,
             known(&node.version),
+            known(&node.gossip_address),
             known(&node.listen_address),
             known(&node.admin_address),
         ];
@@ -155,7 +175,7 @@ mod tests {
             node: NodeView {
                 node_id: name.to_owned(),
                 generation: 1,
-                gossip_address: None,
+                gossip_address: Some("127.0.0.1:7946".to_owned()),
                 admin_address: Some("127.0.0.1:8001".to_owned()),
                 listen_address: Some("127.0.0.1:8000".to_owned()),
                 state: NodeState::Live,
@@ -215,9 +235,9 @@ mod tests {
             [
                 "2 nodes, 1 ready, 1 unknown, gossip mode. No findings.",
                 "",
-                "NODE STATE MODE CONFIG CLOCK VERSION LISTEN ADMIN",
-                "a ready gossip same 0 ms ? 127.0.0.1:8000 127.0.0.1:8001",
-                "b\\u{1b}[2J alive gossip same +3 ms ? 127.0.0.1:8000 127.0.0.1:8001",
+                "NODE STATE MODE CONFIG CLOCK VERSION GOSSIP LISTEN ADMIN",
+                "a ready gossip same 0 ms ? 127.0.0.1:7946 127.0.0.1:8000 127.0.0.1:8001",
+                "b\\u{1b}[2J alive gossip same +3 ms ? 127.0.0.1:7946 127.0.0.1:8000 127.0.0.1:8001",
             ]
         );
         status.nodes.pop();

@@ -168,7 +168,9 @@ impl Discovery {
             false
         });
         // Debian resolves a host's own name to loopback, where a node with a specific address does not listen.
-        let is_own_name = address.ip().is_loopback() && address.port() == self.bound.port();
+        let is_own_name = address.ip().is_loopback()
+            && !self.bound.ip().is_loopback()
+            && address.port() == self.bound.port();
         if !is_own_name {
             self.contacts.record_contact(address, now);
         }

@@ -21,7 +21,7 @@ use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{Period, SyncMode, UnixMillis, WindowLimits};
-use weir_telemetry::problem::Problem;
+use weir_telemetry::problem::{GossipMismatch, Problem};
 
 use super::ClusterError;
 use super::clock::Clock;
@@ -35,6 +35,7 @@ use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
 use crate::membership::task::{LegacyReplicas, MembershipCommand, MonitoredValues};
+use crate::transport::rejections::RejectedSenders;
 
 /// The maximum number of rows in one request for counts.
 const QUERY_ROWS_MAX: usize = 1_000;
@@ -54,6 +55,7 @@ pub struct ClusterHandle {
     pub(super) peer_queries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
     /// The address that was advertised at startup.
     pub(super) address: SocketAddr,
+    pub(super) rejected_senders: RejectedSenders,
     pub(super) cluster_id: String,
     pub(super) datagram_cipher: Arc<ArcSwap<DatagramCipher>>,
     pub(super) flusher: Flusher,
@@ -92,6 +94,13 @@ impl ClusterHandle {
         let view = self.view.borrow();
         let this = view.members.iter().find(|member| member.is_self);
         this.map_or(self.address, |member| member.address)
+    }
+
+    /// Returns the addresses that have sent datagrams with another gossip key or cluster ID since the last call.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_rejected_senders(&self) -> BTreeMap<SocketAddr, GossipMismatch> {
+        self.rejected_senders.take()
     }
 
     /// Replaces the gossip keys of a node that does not read them from a file.

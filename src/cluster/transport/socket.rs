@@ -19,6 +19,7 @@ use weir_telemetry::log::{debug, info, warn};
 
 use super::fragment::{self, DatagramContent, Reassembly};
 use super::legacy_replay::LegacyReplayGuard;
+use super::rejections::RejectedSenders;
 use super::replay::{ReplayGuard, ReplayHandshake};
 use super::stats::TransportCounters;
 use crate::crypto::nonce::{IncarnationId, Sequencer};
@@ -38,6 +39,7 @@ pub(crate) struct BoundSocket {
     socket: StdUdpSocket,
     /// The local address, with the bound port.
     pub(crate) address: SocketAddr,
+    pub(crate) rejected_senders: RejectedSenders,
 }
 
 impl BoundSocket {
@@ -53,7 +55,11 @@ impl BoundSocket {
         socket.bind(&address.into())?;
         let socket = StdUdpSocket::from(socket);
         let address = socket.local_addr()?;
-        Ok(Self { socket, address })
+        Ok(Self {
+            socket,
+            address,
+            rejected_senders: RejectedSenders::default(),
+        })
     }
 
     /// Returns a socket without a port, which receives nothing. Sending a datagram would bind the socket to a port, so use it
@@ -64,6 +70,7 @@ impl BoundSocket {
         Ok(Self {
             socket: socket.into(),
             address: ([0, 0, 0, 0], 0).into(),
+            rejected_senders: RejectedSenders::default(),
         })
     }
 }
@@ -92,6 +99,7 @@ pub(crate) struct Transport {
     envelope: Arc<ArcSwap<DatagramCipher>>,
     sequencer: Sequencer,
     counters: TransportCounters,
+    rejected_senders: RejectedSenders,
     // An IPv6 socket reaches IPv4 peers by their mapped addresses.
     is_ipv6: bool,
     plaintext_bytes_max: usize,
@@ -116,6 +124,7 @@ impl Transport {
             envelope,
             sequencer: Sequencer::new(IncarnationId::random(&mut StdRng::from_os_rng())),
             counters: TransportCounters::default(),
+            rejected_senders: bound.rejected_senders,
             plaintext_bytes_max: datagram_bytes.saturating_sub(DatagramCipher::OVERHEAD_BYTES),
         })
     }
@@ -319,6 +328,7 @@ impl Receiver {
             Ok(opened) => opened,
             Err(reason) => {
                 counters.count_rejected(reason);
+                self.transport.rejected_senders.record(from, reason);
                 debug!(%from, %reason, "gossip datagram rejected");
                 return Some(Received::Nothing);
             }

@@ -16,7 +16,7 @@ use weir_core::replica::ReplicaId;
 use weir_core::{
     CountBy, Hits, Identity, IdentityHasher, KeyHash, LimitKind, PartOrder, Period, Rule, UnixMillis, Window,
 };
-use weir_node::peers::{NodeState, current_peers, departed, incarnation};
+use weir_node::peers::NodeState;
 use weir_ratelimit_service::{ClientLookup, ClientLookupError};
 
 use super::node::NodeParts;
@@ -92,12 +92,10 @@ impl ClientAdmin for NodeParts {
     }
 
     fn unreachable_peers(&self) -> Vec<String> {
-        let departed = departed(&self.cluster.members());
-        let peers = current_peers(&incarnation(&self.replica), &self.peers().peers, &departed);
-        peers
-            .into_iter()
-            .filter(|it| it.state == NodeState::Dead)
-            .map(|it| it.node_id)
+        let cluster = self.monitor.cluster_state();
+        let dead = cluster.peers.iter().filter(|it| it.state == NodeState::Dead);
+        dead.map(|it| it.node_id.clone())
+            .chain(cluster.missing_addresses())
             .collect()
     }
 

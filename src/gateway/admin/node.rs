@@ -110,7 +110,12 @@ impl Node for NodeParts {
         let published = self.monitor.peer_problems().into_iter();
         let published = published.map(|(replica, problems)| (incarnation(&replica), problems));
         let local = published.chain([(this, self.monitor.local_problems())]).collect();
-        weir_admin::status::status_with(&self.peers(), &inputs, &self.monitor.cluster_problems(), &local)
+        weir_admin::status::status_with(
+            &self.peers(),
+            &inputs,
+            &self.monitor.cluster_state().problems(),
+            &local,
+        )
     }
 
     fn mode(&self) -> ModeView {

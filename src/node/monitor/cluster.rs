@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use weir_cluster::{ClusterHandle, Member};
+use weir_cluster::Member;
 use weir_config::identity_keys_differ;
 use weir_core::decide::{Limiter, Rules};
 use weir_core::gossip::AuditReport;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, RuleId, SyncMode};
-use weir_telemetry::problem::{Problem, join_names};
+use weir_telemetry::problem::{Problem, Silence, join_names};
 
+use super::{Monitor, duplicates};
 use crate::peers::{self, Incarnation, NodeState, NodeView};
 
 /// The largest clock offset that is not reported. Beyond it, windows start at noticeably different times. The alert uses the
@@ -36,6 +37,14 @@ pub struct ClusterState {
     pub has_share_by_node: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
     pub is_node_isolated: bool,
+    /// The listed addresses at which no member answers.
+    silence: Silence,
+    /// The problems of those addresses, which an isolated node does not report separately.
+    seed_problems: Vec<Problem>,
+    /// The problems of members that share a node ID or an address.
+    duplicate_problems: Vec<Problem>,
+    /// The configuration digest of this node.
+    config_digest: String,
     /// The discovery names that do not resolve, with the errors.
     pub unresolved_discovery_names: Vec<(String, String)>,
     /// The number of roster members.
@@ -60,7 +69,14 @@ pub struct ExceededLimit {
 }
 
 impl ClusterState {
-    pub(super) fn read(this: &ReplicaId, cluster: &ClusterHandle, limiter: &Limiter) -> Self {
+    pub(super) fn read(monitor: &Monitor) -> Self {
+        let Monitor {
+            replica: this,
+            cluster,
+            limiter,
+            expected,
+            ..
+        } = monitor;
         let (status, members) = (cluster.status(), cluster.members());
         let views = peers::peer_views(this, &members, &status);
         let departed = peers::departed(&members);
@@ -69,9 +85,22 @@ impl ClusterState {
             .iter()
             .filter(|peer| peer.state == NodeState::Dead)
             .count();
-        let has_live_peer = dead_count < current.len();
+        let live_peer_count = current.len() - dead_count;
         // Discovery still lists a peer that is restarting.
         let have_peers_left = current.is_empty() && status.discovery.addresses <= 1 + departed.len();
+        let expects_peers = status.discovery.addresses > 1 && !have_peers_left
+            || expected.lacks_cluster_settings() && views.is_empty();
+        let (silent, rejections) = (status.discovery.silent_addresses(), monitor.rejections());
+        let mut duplicate_problems = duplicates::reused_ids(&members, &monitor.peer_problems());
+        // A new member can have the address of one whose crash is not detected yet.
+        if !cluster.has_new_member() {
+            let shared = duplicates::shared_addresses(&members).into_iter();
+            duplicate_problems.extend(shared.map(|(address, nodes)| Problem::AddressShared {
+                members: join_names(nodes.into_iter()),
+                address: address.to_string(),
+            }));
+        }
+        let local = members.iter().find(|member| member.is_self);
         // The roster also counts a member as missing until the two have exchanged their records.
         let unreachable_member_count = if cluster.has_new_member() {
             status.escrow.members_missing.min(dead_count as u64)
@@ -86,10 +115,13 @@ impl ClusterState {
             peers: current,
             credential_mismatch_peers: credential_mismatches(&members, &cluster.credentials_digests()),
             has_share_by_node: has_share_by_node(&members),
-            is_node_isolated: status.discovery.addresses > 1
-                && cluster.ready()
-                && !has_live_peer
-                && !have_peers_left,
+            is_node_isolated: expects_peers && cluster.ready() && live_peer_count == 0,
+            silence: expected.silence(silent, &rejections),
+            seed_problems: expected.problems(silent, live_peer_count + 1, &rejections),
+            duplicate_problems,
+            config_digest: local
+                .map(|it| it.attributes.config_digest.clone())
+                .unwrap_or_default(),
             unresolved_discovery_names: unresolved.collect(),
             roster_size: status.escrow.members,
             unreachable_member_count,
@@ -108,15 +140,33 @@ impl ClusterState {
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
         let unreachable = dead.into_iter().map(|peer| self.unreachable_problem(peer));
-        let mut problems: Vec<_> = unreachable.collect();
+        let mut problems = self.duplicate_problems.clone();
+        problems.extend(unreachable);
         problems.extend(self.peer_mismatch_problems(&live));
         let unresolved = self.unresolved_discovery_names.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
-        problems.extend(self.is_node_isolated.then_some(Problem::Alone));
+        if self.is_node_isolated {
+            let silence = self.silence.clone();
+            problems.push(Problem::Alone { silence });
+        } else {
+            problems.extend_from_slice(&self.seed_problems);
+        }
         let (missing, members) = (self.unreachable_member_count, self.roster_size);
         problems.extend((missing > 0).then_some(Problem::MemberMissing { missing, members }));
         problems.extend(self.exceeded_limits.iter().filter_map(ExceededLimit::problem));
         problems
+    }
+
+    /// Returns the listed addresses at which a node is missing, other than those of unreachable members.
+    #[must_use]
+    pub fn missing_addresses(&self) -> Vec<String> {
+        let urgent = self.seed_problems.iter().filter_map(|problem| match problem {
+            Problem::SeedSilent { silence, missing } if missing.is_some() || self.is_node_isolated => {
+                Some(&silence.addresses)
+            }
+            _ => None,
+        });
+        urgent.flatten().cloned().collect()
     }
 
     fn unreachable_problem(&self, peer: &NodeView) -> Problem {
@@ -141,7 +191,14 @@ impl ClusterState {
         let mut problems = Vec::new();
         let peers = names(&|peer| !peer.config_matches);
         if !peers.is_empty() {
-            problems.push(Problem::ConfigurationDiffers { peers });
+            // Peers have the same cluster ID, which is the only other part of the identity key.
+            let other_secret = names(&|peer| {
+                identity_keys_differ(
+                    &self.config_digest,
+                    peer.config_digest.as_deref().unwrap_or_default(),
+                )
+            });
+            problems.push(Problem::ConfigurationDiffers { peers, other_secret });
         }
         let peers = names(&|peer| self.credential_mismatch_peers.contains(&peer.incarnation()));
         if !peers.is_empty() {

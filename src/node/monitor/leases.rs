@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_cluster::Member;
 use weir_core::decide::Limiter;
 use weir_core::gossip::LinkState;
 use weir_core::lease::{LeaseHealth, LeaseIncident, lease_incidents};
@@ -11,6 +12,8 @@ use weir_core::replica::ReplicaId;
 use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Degradation, Problem, join_names};
+
+use super::duplicates::shared_addresses;
 
 /// A snapshot of the health of the lease protocol, which protects limits against bursts.
 pub struct LeaseStats {
@@ -119,9 +122,21 @@ impl LeaseStats {
     }
 
     /// Returns the problems in this snapshot, with degraded peers grouped by reason.
-    pub(super) fn problems(self) -> Vec<Problem> {
+    pub(super) fn problems(self, members: &[Member]) -> Vec<Problem> {
         let mut by_reason: BTreeMap<Degradation, Vec<String>> = BTreeMap::new();
-        for (reason, peer) in self.degraded_peers {
+        let (is_degraded, shared) = (!self.degraded_peers.is_empty(), shared_addresses(members));
+        for (reason, mut peer) in self.degraded_peers {
+            if reason == Degradation::Unreachable
+                && let Some(member) = members
+                    .iter()
+                    .find(|it| it.live && it.replica.node.as_str() == peer)
+            {
+                // A shared address has its own finding.
+                if shared.contains_key(&member.address) {
+                    continue;
+                }
+                peer = format!("{peer} ({})", member.address);
+            }
             by_reason.entry(reason).or_default().push(peer);
         }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
@@ -129,7 +144,7 @@ impl LeaseStats {
             peers: join_names(peers.into_iter()),
         };
         let mut events = self.recent_problems;
-        if !by_reason.is_empty() {
+        if is_degraded {
             // Omit timeouts and takeovers, because they are symptoms of the degraded link to a peer.
             events.retain(|event| matches!(event, Problem::Stalled | Problem::Lagging));
         }

@@ -1,6 +1,6 @@
 //! Detects the problems of a node, logs them, and publishes them to its peers.
 //!
-//! - `cluster`, `split_cluster`: problems in the view of the cluster.
+//! - `cluster`, `seeds`, `split_cluster`, `duplicates`: problems in the view of the cluster.
 //! - `leases`: the state of burst protection.
 //! - `bounded`: bounded windows without an allowance or a guarantee.
 //! - `capacity`: losses for lack of capacity.
@@ -10,7 +10,9 @@ mod bounded;
 mod capacity;
 mod clients;
 mod cluster;
+mod duplicates;
 mod leases;
+mod seeds;
 mod split_cluster;
 
 use std::cmp::Reverse;
@@ -31,7 +33,8 @@ use weir_telemetry::problem::{self, Problem, Problems, join_names};
 use crate::counts::{DecisionCounts, RuleStats};
 use crate::history::known_nodes::KnownNodes;
 use crate::history::store::History;
-use split_cluster::SplitDetector;
+use seeds::ExpectedCluster;
+use split_cluster::{Rejections, SplitDetector};
 
 pub use self::capacity::CapacityStats;
 pub use self::cluster::{ClusterState, ExceededLimit, periods_by_id};
@@ -59,6 +62,7 @@ pub struct Monitor {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
     cluster: Arc<ClusterHandle>,
+    expected: ExpectedCluster,
     lease_wait_max: Duration,
     sources: MonitorSources,
     history: History,
@@ -98,6 +102,7 @@ impl Monitor {
             replica,
             limiter,
             cluster,
+            expected: ExpectedCluster::new(config),
             lease_wait_max: config.sync.confirmation_wait,
             sources,
             known_nodes: Mutex::default(),
@@ -118,10 +123,10 @@ impl Monitor {
         self.add_raised_problems(self.detect_problems())
     }
 
-    /// Returns the problems in this node's view of the cluster.
+    /// Returns this node's view of the cluster.
     #[must_use]
-    pub fn cluster_problems(&self) -> Vec<Problem> {
-        ClusterState::read(&self.replica, &self.cluster, &self.limiter).problems()
+    pub fn cluster_state(&self) -> ClusterState {
+        ClusterState::read(self)
     }
 
     /// Returns the problems that each live peer has published.
@@ -183,6 +188,7 @@ impl Monitor {
             let detected = self.detect_problems();
             logged.replace_all([self.relevant_cluster_problems(), detected.clone()].concat());
             let mut local = self.add_raised_problems(detected);
+            local.extend(self.cluster.superseded().then_some(Problem::DuplicateNodeId));
             // Put the most urgent problems first, because the published list has a size limit.
             local.sort_by_cached_key(|problem| Reverse(problem.finding("").urgency));
             let text = problem::encode(&local);
@@ -202,7 +208,7 @@ impl Monitor {
     /// Polls the limiter and the `MonitorSources` for new local problems.
     fn detect_problems(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
-        let mut problems = self.lease_stats().problems();
+        let mut problems = self.lease_stats().problems(&self.cluster.members());
         let decisions = &self.sources.decision_counts;
         problems.extend(capacity::detect(&self.limiter, decisions, &self.problem_set, now));
         let unenforced = decisions.iter().flat_map(|it| it.unenforced_rules(&rules, now));
@@ -214,17 +220,24 @@ impl Monitor {
         problems.extend(self.bounded_mode_problems(now));
         problems.extend(self.client_problems(now));
         problems.extend(self.cluster.snapshot_problems(now));
-        problems.extend(self.is_cluster_split(now).then_some(Problem::GossipRejected));
+        problems.extend(split_cluster::problems(self.rejections()));
         problems.extend(self.sources.detect_problems.iter().flat_map(|detect| detect()));
         problems
     }
 
-    fn is_cluster_split(&self, now: UnixMillis) -> bool {
+    /// Returns the senders of rejected datagrams that appear to belong to this cluster.
+    fn rejections(&self) -> Rejections {
         let (status, members) = (self.cluster.status(), self.cluster.members());
-        let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
-        let mut rejections = self.split_detector.lock().unwrap_or_else(PoisonError::into_inner);
-        let rejected = SplitDetector::count_rejected_datagrams(&status);
-        rejections.is_split(rejected, status.discovery.addresses, live_peers, now)
+        let silent = Vec::from_iter(status.discovery.silent_addresses().iter().map(|it| it.address));
+        let peers = members.iter().filter(|member| member.is_staying_peer());
+        let peers = Vec::from_iter(peers.map(|member| member.address));
+        let mut detector = self.split_detector.lock().unwrap_or_else(PoisonError::into_inner);
+        detector.update(
+            self.cluster.take_rejected_senders(),
+            &silent,
+            &peers,
+            wall_clock(),
+        )
     }
 
     fn add_raised_problems(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
@@ -241,8 +254,13 @@ impl Monitor {
         }
         let (rules, mode) = (self.limiter.rules(), self.limiter.mode());
         let shares_counts = rules.iter().any(|(_, it)| it.mode_in(mode) != SyncMode::Local);
-        let mut problems = self.cluster_problems();
-        problems.retain(|problem| shares_counts || matches!(problem, Problem::CredentialsDiffer { .. }));
+        let mut problems = self.cluster_state().problems();
+        problems.retain(|problem| match problem {
+            Problem::CredentialsDiffer { .. } => true,
+            // A spare seed is normal, and must not trigger an alert.
+            Problem::SeedSilent { missing: None, .. } => false,
+            _ => shares_counts,
+        });
         problems
     }
 }

@@ -86,7 +86,8 @@ impl Degradation {
             Self::Unreachable => (
                 Urgency::Now,
                 format!("{nodes} cannot reach {peers} directly"),
-                "allow UDP on the gossip port in both directions between all nodes",
+                "if a node's gossip address is not the one at which its peers reach it, as behind NAT, set its `cluster.advertise` \
+                 (WEIR_ADVERTISE) and restart it; otherwise, allow UDP on the gossip port in both directions between all nodes",
             ),
             Self::LargeDatagramsDropped => (
                 Urgency::Now,
@@ -123,7 +124,10 @@ impl Degradation {
                 "if no node has just failed, check for packet loss and CPU throttling",
             ),
         };
-        let problem = format!("bursts can exceed limits: {cause}");
+        let problem = match self {
+            Self::Unreachable => format!("limits are not enforced exactly: {cause}"),
+            _ => format!("bursts can exceed limits: {cause}"),
+        };
         Finding::new(urgency, self.code(), problem, remedy)
     }
 }

@@ -49,8 +49,13 @@ impl Finding {
 
 /// Joins the first few of `names`, and counts the rest.
 #[must_use]
-pub fn join_names(mut names: impl ExactSizeIterator<Item = String>) -> String {
-    let shown: Vec<_> = names.by_ref().take(LISTED_NAMES_MAX).collect();
+pub fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
+    join_first(names, LISTED_NAMES_MAX)
+}
+
+/// Joins the first `count` of `names`, and counts the rest.
+pub(super) fn join_first(mut names: impl ExactSizeIterator<Item = String>, count: usize) -> String {
+    let shown: Vec<_> = names.by_ref().take(count).collect();
     let shown = shown.join(", ");
     match names.len() {
         0 => shown,

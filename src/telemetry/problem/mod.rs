@@ -4,7 +4,7 @@
 //! embedded node.
 //!
 //! - `table`: every problem, with its description and remedy.
-//! - `burst_protection`, `service`: the details of two groups of problems.
+//! - `burst_protection`, `discovery`, `service`: the details of three groups of problems.
 //! - `finding`: the description for an operator.
 //! - `registry`: the current problems of one part of a node.
 //! - `wire`: the encoding in which problems are sent to peers.
@@ -19,6 +19,7 @@
 //!      `ProxyMetrics::problems`, and the gateway uses `Monitor::problem_set`.
 
 mod burst_protection;
+mod discovery;
 mod finding;
 mod registry;
 mod service;
@@ -26,6 +27,7 @@ mod table;
 mod wire;
 
 pub use self::burst_protection::Degradation;
+pub use self::discovery::{GossipMismatch, MissingNode, Silence, SilenceCause};
 pub use self::finding::{Finding, Urgency, format_duration, join_names};
 pub use self::registry::{EVENT_TTL, Problems};
 pub use self::service::ServiceProblem;

@@ -179,10 +179,10 @@ mod tests {
         let problems = Problems::default();
         problems.set_active(upstream_problem("a"), true);
         problems.set_active(upstream_problem("b"), true);
-        problems.set_active(Problem::Alone, true);
-        assert_eq!(problems.current(), [Problem::Alone, upstream_problem("b")]);
+        problems.set_active(Problem::AuthStale, true);
+        assert_eq!(problems.current(), [Problem::AuthStale, upstream_problem("b")]);
         problems.set_active(upstream_problem(""), false);
-        assert_eq!(problems.current(), [Problem::Alone]);
+        assert_eq!(problems.current(), [Problem::AuthStale]);
         problems.replace_all(vec![upstream_problem("c"), upstream_problem("d")]);
         assert_eq!(problems.current(), [upstream_problem("c"), upstream_problem("d")]);
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use weir_rules::SyncMode;
 
 use super::burst_protection::Degradation;
+use super::discovery::{GossipMismatch, MissingNode, Silence};
 use super::finding::Urgency::{Note, Now, Soon};
 use super::finding::{Finding, format_duration, join_names};
 use super::service::ServiceProblem;
@@ -32,13 +33,28 @@ pub enum Problem {
     /// An unreachable peer was removed from the roster.
     NodeGivenUp { node: String },
     /// Discovery lists other nodes, but none is a live peer.
-    Alone,
+    Alone { silence: Silence },
+    /// Discovery lists addresses at which no member answers. Without evidence of a `missing` node, this is only a note.
+    SeedSilent {
+        silence: Silence,
+        missing: Option<MissingNode>,
+    },
+    /// These live `members` advertise the same address.
+    AddressShared { members: String, address: String },
     /// Some of the discovered nodes are missing, and datagrams arrive that this node cannot decrypt.
-    GossipRejected,
+    GossipRejected {
+        senders: Option<String>,
+        mismatch: Option<GossipMismatch>,
+    },
     /// A newer process has this node's ID.
     DuplicateNodeId,
-    /// Peers have different rules or identity settings.
-    ConfigurationDiffers { peers: Vec<String> },
+    /// Older processes at `addresses` still run with the ID of `node`.
+    NodeIdReused { node: String, addresses: String },
+    /// Peers have different rules or identity settings. Those in `other_secret` have another identity secret.
+    ConfigurationDiffers {
+        peers: Vec<String>,
+        other_secret: Vec<String>,
+    },
     /// Peers have different consumers or credentials.
     CredentialsDiffer { peers: String },
     /// The clock of a peer is ahead, or behind if the offset is negative.
@@ -159,6 +175,9 @@ pub enum Problem {
     ClientIpUnusable,
 }
 
+const UNIQUE_ID_REMEDY: &str =
+    "give each process its own node ID (`node_id` or WEIR_NODE_ID), and restart it";
+
 /// Builds a [`Finding`] whose description is a format string.
 macro_rules! finding {
     ($urgency:expr, $code:literal, $problem:literal, $remedy:expr $(,)?) => {
@@ -189,25 +208,39 @@ impl Problem {
                 "{node} is unreachable and was removed from the roster",
                 "no action needed if it has stopped; this finding clears after 10 minutes",
             ),
-            Self::Alone => finding!(
+            Self::Alone { silence } => silence.alone_finding(nodes),
+            Self::SeedSilent { silence, missing } => silence.seed_finding(nodes, *missing),
+            Self::AddressShared { members, address } => finding!(
                 Now,
-                "alone",
-                "{nodes} has no live peers and enforces limits on its own",
-                "check that the other nodes are running, use the same `cluster.id` and gossip key, and are reachable over UDP",
+                "burst-protection-unreachable",
+                "limits are not enforced exactly: {members} advertise the same gossip address, {address}",
+                "give each node its own `cluster.advertise` (WEIR_ADVERTISE), or remove it unless the node is behind NAT, and restart",
             ),
-            Self::GossipRejected => finding!(
-                Now,
-                "gossip-rejected",
-                "nodes with another gossip key or cluster ID contact {nodes}, and count separately",
-                "give all nodes the same gossip key and `cluster.id`",
-            ),
+            Self::GossipRejected { senders, mismatch } => {
+                GossipMismatch::finding(*mismatch, nodes, senders.as_deref())
+            }
             Self::DuplicateNodeId => finding!(
                 Now,
                 "duplicate-node-id",
                 "a newer process has the same node ID as {nodes}, so peers ignore the counts of the older one",
-                "give each process its own node ID",
+                UNIQUE_ID_REMEDY,
             ),
-            Self::ConfigurationDiffers { peers } => Finding::new(
+            Self::NodeIdReused { node, addresses } => finding!(
+                Now,
+                "duplicate-node-id",
+                "the node ID {node} is also in use at {addresses}, and peers count only the newest process",
+                UNIQUE_ID_REMEDY,
+            ),
+            Self::ConfigurationDiffers { other_secret, .. } if !other_secret.is_empty() => Finding::new(
+                Now,
+                "configuration-differs",
+                format!(
+                    "the identity secret differs between {nodes} and {}, or is missing on one side: they count each client separately",
+                    join_names(other_secret.iter().cloned())
+                ),
+                "give all nodes the same `cluster.identity_secret` (WEIR_IDENTITY_SECRET), and restart those that you change",
+            ),
+            Self::ConfigurationDiffers { peers, .. } => Finding::new(
                 Soon,
                 "configuration-differs",
                 format!(
@@ -236,7 +269,7 @@ impl Problem {
                 Soon,
                 "modes-differ",
                 "the sync mode on {peers} is not {mode}",
-                format!("mode changes propagate within seconds; if this persists, run `weir mode {mode}`"),
+                "mode changes propagate within seconds; if this persists, give all nodes the same `sync.mode` and restart them, or run `weir mode MODE`",
             ),
             Self::NameNotFound { name, why } => finding!(
                 Soon,
@@ -541,7 +574,7 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
     let (effect, if_gone) = match has_share {
         false => (
             "enforcing limits on its own",
-            "this finding clears after 10 minutes".to_owned(),
+            "remove it from `cluster.seeds` or DNS, and this finding clears within 10 minutes".to_owned(),
         ),
         true => (
             "using only its own allowance",
@@ -554,6 +587,8 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
         Now,
         "node-silent",
         "{node} has been unreachable{silence}: it is down, or partitioned from this node and {effect}",
-        format!("start it, or allow UDP traffic to {address}; if it is decommissioned, {if_gone}"),
+        format!(
+            "start it, allow UDP traffic to {address}, or set its `cluster.advertise` if that address is wrong; if it is decommissioned, {if_gone}"
+        ),
     )
 }

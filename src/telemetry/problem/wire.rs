@@ -50,4 +50,23 @@ mod tests {
         assert_eq!(decode::<Problem>(newer), [Problem::CertificateRefused]);
         assert_eq!(decode::<Problem>("[{"), []);
     }
+
+    #[test]
+    fn versions_with_and_without_the_details_of_a_rejection_understand_each_other() {
+        #[derive(Debug, PartialEq, Serialize, serde::Deserialize)]
+        #[serde(tag = "is", rename_all = "kebab-case")]
+        enum Released {
+            GossipRejected,
+        }
+        let rejected = |senders| Problem::GossipRejected {
+            senders,
+            mismatch: None,
+        };
+        assert_eq!(
+            decode::<Problem>(&encode(&[Released::GossipRejected])),
+            [rejected(None)]
+        );
+        let detailed = encode(&[rejected(Some("10.0.0.3:7946".to_owned()))]);
+        assert_eq!(decode::<Released>(&detailed), [Released::GossipRejected]);
+    }
 }
