@@ -92,6 +92,7 @@ pub use model::upstreams::upstream::{
     EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
     UpstreamTls,
 };
+pub use operations::access_digest::AccessDigest;
 pub use operations::cluster_digest::identity_keys_differ;
 pub use operations::quota::{CredentialType, QuotaOmissionReason, QuotaRule};
 pub use operations::rule_changes::RuleChange;

@@ -207,6 +207,7 @@ impl Gateway {
         let node = startup.join(&mut config, seeds, sources).await;
         let node = node.context("failed to start gossip")?;
         let cluster = Arc::clone(node.cluster());
+        node.monitor().set_access_digest(config.access_digest()).await?;
         // With Kubernetes, the consumers are complete only after the first reload, which publishes them.
         if objects.is_none() {
             let digest = config.credentials_digest();

@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use thiserror::Error;
 use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
-use weir_config::{Config, ConfigErrors, PemSource};
+use weir_config::{AccessDigest, Config, ConfigErrors, PemSource};
 use weir_node::watched_files::{FileContents, describe_unsettled};
 use weir_proxy::{NextGeneration, ReloadError, Reloader};
 use weir_ratelimit_service::RatelimitService;
@@ -253,6 +253,12 @@ impl Gateway {
         stats.config_problems.store(prepared.problems);
         let credentials_digest = prepared.credentials_digest;
         let mut announced = self.cluster.set_credentials_digest(credentials_digest).await;
+        announced = announced.and(
+            self.node_parts
+                .monitor
+                .set_access_digest(prepared.access_digest)
+                .await,
+        );
         if prepared.digest != previous {
             announced = announced.and(self.cluster.set_config_digest(prepared.digest).await);
         }
@@ -280,6 +286,7 @@ struct PreparedReload {
     bound_config: ConfigWithBoundAddresses,
     digest: String,
     credentials_digest: Option<String>,
+    access_digest: AccessDigest,
     problems: Arc<Vec<weir_telemetry::problem::Problem>>,
 }
 
@@ -296,6 +303,7 @@ impl LoadedConfig {
             PreparedReload {
                 digest: next.config().digest(),
                 credentials_digest: next.config().credentials_digest(),
+                access_digest: next.config().access_digest(),
                 problems: super::problems::config_problems(next.config()),
                 bound_config: addresses.apply_to(next.config()),
                 next_generation: next,

@@ -33,7 +33,8 @@ pub struct NodeView {
     pub clock_offset_ms: Option<i64>,
     /// The digest of the settings that must agree across nodes.
     pub config_digest: Option<String>,
-    /// Whether `config_digest` equals that of the queried node; `true` while unknown.
+    /// Whether `config_digest` equals that of the queried node; `true` while unknown. In a status, it is also `false` if
+    /// credentials or the access rules of a route differ.
     pub config_matches: bool,
     /// The node's Weir version.
     pub version: Option<String>,

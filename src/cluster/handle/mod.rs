@@ -252,6 +252,22 @@ impl ClusterHandle {
         self.published(attributes::CREDENTIALS_DIGEST_KEY)
     }
 
+    /// Publishes the digest of the access rules of this node's routes.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`].
+    #[doc(hidden)]
+    pub async fn set_access_digest(&self, digest: String) -> Result<(), ClusterError> {
+        self.publish(attributes::ACCESS_DIGEST_KEY, digest).await
+    }
+
+    /// Returns the access digest of each live node that has published one, including this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access_digests(&self) -> BTreeMap<ReplicaId, String> {
+        self.published(attributes::ACCESS_DIGEST_KEY)
+    }
+
     /// Publishes the current addresses of this node's client listeners.
     ///
     /// # Errors

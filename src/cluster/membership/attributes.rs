@@ -44,6 +44,8 @@ pub(crate) const SUPPORTS_CLIENT_SYNC_KEY: &str = "clients";
 
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
 pub(crate) const CREDENTIALS_DIGEST_KEY: &str = "credentials";
+/// Key of a gateway's [`AccessDigest`](weir_config::AccessDigest). Versions up to 0.7.0 do not publish it.
+pub(crate) const ACCESS_DIGEST_KEY: &str = "access-1";
 
 /// The key of a gateway's [`CoverageHistory`](crate::history::CoverageHistory). The value is empty until the gateway has its
 /// rules and counts. Versions up to 0.4.0 do not publish this key.
@@ -56,7 +58,12 @@ pub(crate) const LISTENERS_KEY: &str = "listen";
 const FRAME_VERSION_KEY: &str = "frames";
 
 /// The keys whose values the monitor reads as text.
-pub(crate) const MONITORED_KEYS: &[&str] = &[PROBLEMS_KEY, NO_SHARE_KEY, CREDENTIALS_DIGEST_KEY];
+pub(crate) const MONITORED_KEYS: &[&str] = &[
+    PROBLEMS_KEY,
+    NO_SHARE_KEY,
+    CREDENTIALS_DIGEST_KEY,
+    ACCESS_DIGEST_KEY,
+];
 /// The maximum accepted length of a value of [`MONITORED_KEYS`].
 const MONITORED_BYTES_MAX: usize = 8 << 10;
 

@@ -16,4 +16,6 @@ pub struct ExtraRouteAndConsumerSettings {
     pub listener_hostnames: BTreeMap<String, BTreeSet<String>>,
     /// The access controls in `all_routes`, if the node also has routes from Kubernetes, to which they do not apply.
     pub default_access_keys: Vec<&'static str>,
+    /// The number of routes at the end of `routes` that do not come from the file.
+    pub merged_route_count: usize,
 }

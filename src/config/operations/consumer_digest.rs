@@ -49,7 +49,7 @@ impl Config {
 }
 
 /// Returns a hash of `elements` that ignores their order.
-fn hash_unordered<E: AsRef<[u8]> + Ord>(elements: impl IntoIterator<Item = E>) -> Sha256Hash {
+pub(super) fn hash_unordered<E: AsRef<[u8]> + Ord>(elements: impl IntoIterator<Item = E>) -> Sha256Hash {
     let mut elements: Vec<_> = elements.into_iter().collect();
     elements.sort_unstable();
     hash_parts(&elements)

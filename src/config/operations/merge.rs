@@ -29,6 +29,7 @@ impl Config {
         }
         self.listen.append(&mut others.listen);
         self.upstreams.append(&mut others.upstreams);
+        self.extensions.merged_route_count += others.routes.len();
         Arc::make_mut(&mut self.routes).extend(Arc::unwrap_or_clone(others.routes));
         self.limits.rules.append(&mut others.limits.rules);
         self.counter_names.extend(others.counter_names);

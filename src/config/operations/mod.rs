@@ -8,11 +8,13 @@
 //! - `rule_update`: validates a rule change at run time.
 //! - `cluster_digest`: the settings that all nodes must share.
 //! - `consumer_digest`: the digest of consumers.
+//! - `access_digest`: the digest of the access rules of routes.
 //! - `table_size`: the size of the counter table.
 //! - `quota`: the rules that a quota route reports.
 //! - `credentials`: the values of a request that are credentials.
 //! - `rule_traits`: the limiter's view of rule settings.
 
+pub(crate) mod access_digest;
 pub(crate) mod cluster_digest;
 mod consumer_digest;
 pub(crate) mod credentials;

@@ -110,12 +110,11 @@ impl Node for NodeParts {
         let published = self.monitor.peer_problems().into_iter();
         let published = published.map(|(replica, problems)| (incarnation(&replica), problems));
         let local = published.chain([(this, self.monitor.local_problems())]).collect();
-        weir_admin::status::status_with(
-            &self.peers(),
-            &inputs,
-            &self.monitor.cluster_state().problems(),
-            &local,
-        )
+        let (cluster, mut view) = (self.monitor.cluster_state(), self.peers());
+        for peer in &mut view.peers {
+            peer.config_matches &= !cluster.has_other_access(&peer.incarnation());
+        }
+        weir_admin::status::status_with(&view, &inputs, &cluster.problems(), &local)
     }
 
     fn mode(&self) -> ModeView {

@@ -33,6 +33,8 @@ pub struct ClusterState {
     pub peers: Vec<NodeView>,
     /// The peers whose consumers or credentials differ from those of this node.
     pub credential_mismatch_peers: BTreeSet<Incarnation>,
+    /// The peers on which routes have other access rules, each with those routes.
+    access_mismatches: BTreeMap<Incarnation, Vec<String>>,
     /// For each node that has taken part in bounded mode, whether it still has a share of the limits.
     pub has_share_by_node: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
@@ -114,6 +116,7 @@ impl ClusterState {
             is_node_superseded: cluster.superseded(),
             peers: current,
             credential_mismatch_peers: credential_mismatches(&members, &cluster.credentials_digests()),
+            access_mismatches: monitor.access_mismatches(),
             has_share_by_node: has_share_by_node(&members),
             is_node_isolated: expects_peers && cluster.ready() && live_peer_count == 0,
             silence: expected.silence(silent, &rejections),
@@ -155,6 +158,12 @@ impl ClusterState {
         problems.extend((missing > 0).then_some(Problem::MemberMissing { missing, members }));
         problems.extend(self.exceeded_limits.iter().filter_map(ExceededLimit::problem));
         problems
+    }
+
+    /// Returns whether `peer` has other credentials or access rules than this node.
+    #[must_use]
+    pub fn has_other_access(&self, peer: &Incarnation) -> bool {
+        self.credential_mismatch_peers.contains(peer) || self.access_mismatches.contains_key(peer)
     }
 
     /// Returns the listed addresses at which a node is missing, other than those of unreachable members.
@@ -204,6 +213,14 @@ impl ClusterState {
         if !peers.is_empty() {
             let peers = join_names(peers.into_iter());
             problems.push(Problem::CredentialsDiffer { peers });
+        }
+        let peers = names(&|peer| self.access_mismatches.contains_key(&peer.incarnation()));
+        if !peers.is_empty() {
+            let routes: BTreeSet<_> = self.access_mismatches.values().flatten().cloned().collect();
+            problems.push(Problem::AccessRulesDiffer {
+                peers: join_names(peers.into_iter()),
+                routes: join_names(routes.into_iter()),
+            });
         }
         for peer in live {
             let offset_ms = peer.clock_offset_ms.unwrap_or(0);

@@ -1,11 +1,13 @@
 //! Detects the problems of a node, logs them, and publishes them to its peers.
 //!
 //! - `cluster`, `seeds`, `split_cluster`, `duplicates`: problems in the view of the cluster.
+//! - `access`: routes whose access rules differ between nodes.
 //! - `leases`: the state of burst protection.
 //! - `bounded`: bounded windows without an allowance or a guarantee.
 //! - `capacity`: losses for lack of capacity.
 //! - `clients`: surveys, and client overrides that are not enforced.
 
+mod access;
 mod bounded;
 mod capacity;
 mod clients;
@@ -22,7 +24,7 @@ use std::time::Duration;
 
 use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
-use weir_config::Config;
+use weir_config::{AccessDigest, Config};
 use weir_core::decide::Limiter;
 use weir_core::replica::ReplicaId;
 use weir_core::{SyncMode, UnixMillis};
@@ -65,6 +67,7 @@ pub struct Monitor {
     expected: ExpectedCluster,
     lease_wait_max: Duration,
     sources: MonitorSources,
+    access_digest: Mutex<AccessDigest>,
     history: History,
     known_nodes: Mutex<KnownNodes>,
     problem_set: Problems,
@@ -105,6 +108,7 @@ impl Monitor {
             expected: ExpectedCluster::new(config),
             lease_wait_max: config.sync.confirmation_wait,
             sources,
+            access_digest: Mutex::default(),
             known_nodes: Mutex::default(),
             problem_set: Problems::default(),
             split_detector: Mutex::default(),
@@ -247,7 +251,7 @@ impl Monitor {
     }
 
     /// Returns the cluster problems that affect this node. A node that is still joining has none. If all of the node's rules
-    /// are local, only credential mismatches are returned.
+    /// are local, only mismatches of credentials and access rules are returned.
     fn relevant_cluster_problems(&self) -> Vec<Problem> {
         if !self.cluster.ready() {
             return Vec::new();
@@ -256,7 +260,7 @@ impl Monitor {
         let shares_counts = rules.iter().any(|(_, it)| it.mode_in(mode) != SyncMode::Local);
         let mut problems = self.cluster_state().problems();
         problems.retain(|problem| match problem {
-            Problem::CredentialsDiffer { .. } => true,
+            Problem::CredentialsDiffer { .. } | Problem::AccessRulesDiffer { .. } => true,
             // A spare seed is normal, and must not trigger an alert.
             Problem::SeedSilent { missing: None, .. } => false,
             _ => shares_counts,

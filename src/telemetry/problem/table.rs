@@ -57,6 +57,8 @@ pub enum Problem {
     },
     /// Peers have different consumers or credentials.
     CredentialsDiffer { peers: String },
+    /// These routes have other access rules on `peers`.
+    AccessRulesDiffer { peers: String, routes: String },
     /// The clock of a peer is ahead, or behind if the offset is negative.
     ClocksDiffer { peer: String, offset_ms: i64 },
     /// Peers use a different sync mode than this node's `mode`.
@@ -254,6 +256,12 @@ impl Problem {
                 "credentials-differ",
                 "consumers or credentials differ between {nodes} and {peers}: a revoked key or password may still work on some nodes",
                 "deploy the same configuration, consumers file and secrets to all nodes and reload each (SIGHUP); changed environment variables need a restart",
+            ),
+            Self::AccessRulesDiffer { peers, routes } => finding!(
+                Now,
+                "credentials-differ",
+                "the access rules of route {routes} differ between {nodes} and {peers}: one node can serve a request that another rejects",
+                "deploy the same routes to all nodes and reload each (SIGHUP); if the routes are meant to differ, give them different names",
             ),
             Self::ClocksDiffer { peer, offset_ms } => Finding::new(
                 Soon,

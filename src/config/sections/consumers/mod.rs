@@ -9,7 +9,7 @@
 //! - `values`: names and credential hashes.
 
 pub(crate) mod api_keys;
-pub(super) mod auth;
+pub(crate) mod auth;
 mod claims;
 pub(super) mod consumer;
 mod issuers;
