@@ -73,7 +73,7 @@ def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
     page.go_back()
     page.locator("#clients-view").wait_for()
     go_to(page, "overview")
-    page.get_by_role("heading", name="1 finding needs attention").wait_for()
+    page.get_by_role("heading", name="the sync mode was set to local at runtime").wait_for()
     report.equal("no complaint of the browser", complaints, [])
     page.close()
 

@@ -44,7 +44,7 @@ def check(report: Report, browser: Browser) -> None:
 
 def _answer(browser: Browser, node: Node) -> list[str]:
     page = opened(browser, node, [])
-    page.locator("#headline", has_text="enforce").wait_for()
+    page.locator("#answer:not(.now) #headline", has_text="enforce").wait_for()
     lines = [page.locator(f"#{name}").inner_text() for name in ("headline", "meaning")]
     page.close()
     return lines

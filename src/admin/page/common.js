@@ -107,7 +107,8 @@ function usage(limit) {
   const kind = limit.admits ? "" : limit.shadow ? "shadow" : "now";
   if (limit.period === "ban") return badge(kind, limit.shadow ? "would be banned" : "banned");
   const unit = isMoney(limit) && limit.period === "rate" ? "burst" : UNITS[limit.period] ?? `per ${limit.period ?? "window"}`;
-  const text = `${amount(limit, limit.total)} of ${limit.limit === null ? "?" : amount(limit, limit.limit)} ${unit}`;
+  const scope = findRule(limit.rule)?.mode === "local" ? " on this node" : "";
+  const text = `${amount(limit, limit.total)} of ${limit.limit === null ? "?" : amount(limit, limit.limit)} ${unit}${scope}`;
   const state = kind ? badge(kind, limit.shadow ? "would be denied" : "rate limited") : null;
   return element("div", "used", element("span", "", text), state, meter(limit.limit && limit.total / limit.limit, kind));
 }

@@ -43,9 +43,15 @@ function showAnswer(status) {
   // A rule can have its own mode, so only the weakest promise holds for all. A limit that comes with each call has no rule.
   const mode = ["local", "gossip", "bounded"].find((name) => enforced.some((rule) => rule.mode === name)) ?? status.mode;
   let [kind, headline, meaning] = ["good", `${liveCount} nodes enforce each limit together`, MEANINGS[mode]];
-  if (urgentCount) {
-    [kind, headline] = [status.urgency, needAttention(urgentCount)];
-    if (mode !== "local") meaning = "Each finding says what is wrong, and what to do.";
+  // A switch to bounded mode is only a note, but the mode's promise does not hold yet.
+  const pendingSwitch = status.findings.find(({ code, urgency }) => code === "modes-differ" && urgency === "note");
+  const first = status.urgency === "now" ? status.findings[0] : pendingSwitch ?? urgentFindings(status)[0];
+  if (first) {
+    // A finding states its cause, and then details after a colon.
+    const [cause, ...details] = first.problem.split(": ");
+    [kind, headline] = [urgentCount ? status.urgency : "soon", prose(cause)];
+    if (details.length) meaning = prose(`${details.join(": ")}.`);
+    else if (mode !== "local") meaning = `${needAttention(urgentCount)}.`;
   } else if (!enforced.length && ranking.limits.every((limit) => limit.shadow)) [kind, headline, meaning] = ["quiet", "No rule is enforced", ""];
   else if (liveCount === 1) headline = "One node enforces the limits";
   else if (mode === "local") {
@@ -78,7 +84,8 @@ function showChart(status) {
   const missing = status.nodes.filter((node) => !traffic.nodes.some((other) => isSameRun(other, node))).map((node) => node.node_id);
   if (!missing.length && urgentFindings(status).some(({ code }) => SPLIT_CODES.includes(code))) missing.push("the missing nodes");
   show("totals-scope", missing.length ? `Without ${missing.join(", ")}` : "All nodes, each since its start");
-  show("limits-scope", missing.length ? "Some denials may be missing" : "");
+  const hasLocalCounts = status.nodes.length > 1 && ranking.rules.some((rule) => rule.mode === "local");
+  show("limits-scope", missing.length ? "Some denials may be missing" : hasLocalCounts ? "Denials are those of all nodes" : "");
   byId("totals-scope").className = missing.length ? "soon" : "";
 }
 

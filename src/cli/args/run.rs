@@ -130,10 +130,11 @@ run_args! {
 }
 
 /// The flags that `-h` lists, so that it fits on one screen. `--help` lists all flags.
-const SHORT_HELP_FLAGS: [&str; 8] = [
+const SHORT_HELP_FLAGS: [&str; 9] = [
     "--config",
     "--listen",
     "--admin",
+    "--gossip",
     "--seed",
     "--gossip-key-file",
     "--sync-mode",

@@ -114,7 +114,9 @@ impl Node for NodeParts {
         for peer in &mut view.peers {
             peer.config_matches &= !cluster.has_other_access(&peer.incarnation());
         }
-        weir_admin::status::status_with(&view, &inputs, &cluster.problems(), &local)
+        let mut problems = cluster.problems();
+        problems.extend(self.monitor.pending_switch(inputs.now));
+        weir_admin::status::status_with(&view, &inputs, &problems, &local)
     }
 
     fn mode(&self) -> ModeView {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use weir_core::decide::DenialReason;
-use weir_core::{Period, UnixMillis};
+use weir_core::{Period, SyncMode, UnixMillis};
 use weir_telemetry::problem::{Problem, join_names};
 
 use super::Monitor;
@@ -17,6 +17,31 @@ impl Monitor {
     pub(super) fn periods_without_share(&self, now: UnixMillis) -> BTreeSet<Period> {
         let windows = self.limiter.windows_without_share(now.minus(SHARE_DELAY_MAX));
         windows.into_iter().map(|(_, period)| period).collect()
+    }
+
+    /// Returns a note for the status while a switch to bounded mode does not apply to all current windows.
+    #[must_use]
+    pub fn pending_switch(&self, now: UnixMillis) -> Option<Problem> {
+        let (set, rules) = (self.cluster.mode(), self.limiter.rules());
+        let is_bounded =
+            |start| start > set.from || set.bounded.is_some_and(|it| it.from < start && start <= it.until);
+        let (mut names, mut until) = (BTreeSet::new(), None);
+        for (_, rule) in rules
+            .iter()
+            .filter(|(_, it)| it.mode.is_none() && it.mode_in(set.mode) == SyncMode::Bounded)
+        {
+            for limit in rule
+                .counted_windows()
+                .filter(|it| !is_bounded(it.period.window_at(now).start))
+            {
+                names.insert(rule.name.clone());
+                until = until.max(Some(limit.period.window_at(set.from).end));
+            }
+        }
+        Some(Problem::BoundedModePending {
+            until: until?.to_string(),
+            rules: join_names(names.into_iter()),
+        })
     }
 
     pub(super) fn bounded_mode_problems(&self, now: UnixMillis) -> Vec<Problem> {

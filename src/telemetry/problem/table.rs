@@ -71,6 +71,8 @@ pub enum Problem {
     NoAllowance { rules: String },
     /// These bounded rules have denied clients below their limit, because part of the allowance is lost or unreachable.
     AllowanceLost { rules: String },
+    /// The cluster has switched to bounded mode, but these rules have an earlier window, the last of which ends at `until`.
+    BoundedModePending { rules: String, until: String },
     /// An operator has given up the guarantee of the current windows of these rules.
     GuaranteeSuspended { rules: String },
     /// The audit found that a rule exceeded its limit in the last completed window.
@@ -302,6 +304,12 @@ impl Problem {
                 "allowance-lost",
                 "bounded mode denies clients below their limit under {rules}, because part of the current window's allowance is unavailable, as after a crash, in a partition or while nodes have different limits",
                 "check `weir roster` and wait for the next window; to give up the guarantee and serve clients, run `weir mode gossip --now`",
+            ),
+            Self::BoundedModePending { rules, until } => finding!(
+                Note,
+                "modes-differ",
+                "bounded mode is not fully active until {until}: the current windows of rule {rules} finish in the previous mode, and can exceed their limits",
+                "no action needed",
             ),
             Self::GuaranteeSuspended { rules } => finding!(
                 Note,

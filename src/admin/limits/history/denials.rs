@@ -64,7 +64,7 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
         .iter()
         .map(|(_, it)| it.since)
         .fold(query.since, u64::max);
-    let mut notes = completeness_notes(&replies, &query);
+    let mut notes = completeness_notes(&**node, &replies, &query);
     let lacks_names = !require_client_admin(&**node)?.missing_name_warnings().is_empty();
     if lacks_names {
         notes.push(
@@ -134,8 +134,8 @@ fn shown_name(limiter: &Limiter, cause: &DenialCause, sent: Option<String>) -> O
     }
 }
 
-fn completeness_notes(replies: &Replies<DenialsReply>, query: &DenialQuery) -> Vec<String> {
-    let mut notes = Vec::from_iter(missing_nodes_note(&replies.missing));
+fn completeness_notes(node: &dyn Node, replies: &Replies<DenialsReply>, query: &DenialQuery) -> Vec<String> {
+    let mut notes = Vec::from_iter(missing_nodes_note(node, &replies.missing));
     let mut dropped = BTreeMap::new();
     for (rule, until) in replies.answers.iter().flat_map(|(_, it)| &it.dropped_until) {
         let latest = dropped.entry(rule).or_insert(*until);

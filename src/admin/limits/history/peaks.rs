@@ -140,11 +140,11 @@ impl RulePeaks {
                 limit_multiplier: if mode == SyncMode::Local { nodes } else { 1 },
             });
         }
-        found.add_notes(rule);
+        found.add_notes(&**node, rule);
         Ok(found)
     }
 
-    fn add_notes(&mut self, rule: &Rule) {
+    fn add_notes(&mut self, node: &dyn Node, rule: &Rule) {
         let conditions = [
             (
                 self.periods.iter().any(|it| it.limit_multiplier > 1),
@@ -159,7 +159,7 @@ impl RulePeaks {
                 "Requests over the limit are not included, because their cost depends on the response.",
             ),
         ];
-        self.notes.extend(missing_nodes_note(&self.missing));
+        self.notes.extend(missing_nodes_note(node, &self.missing));
         self.notes
             .extend(conditions.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
     }

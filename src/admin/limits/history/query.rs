@@ -17,6 +17,8 @@ const ROWS_DEFAULT: usize = 20;
 const ROWS_MAX: u64 = 1_000;
 /// The most nodes that a note names. An autoscaler can remove hundreds in a day.
 const NOTE_NODES_MAX: usize = 10;
+/// The releases that keep no denials or peaks.
+const VERSIONS_WITHOUT_RECORDS: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 
 /// The parameters of a request.
 pub(crate) struct HistoryParams {
@@ -124,11 +126,18 @@ pub(super) async fn ask_all_nodes<T>(
 }
 
 /// Returns the note about `missing` nodes, if there are any.
-pub(super) fn missing_nodes_note(missing: &BTreeSet<String>) -> Option<String> {
+pub(super) fn missing_nodes_note(node: &dyn Node, missing: &BTreeSet<String>) -> Option<String> {
+    let peers = node.peers().peers.into_iter();
+    let mut versions = peers
+        .filter(|it| missing.contains(&it.node_id))
+        .filter_map(|it| it.version);
+    let causes = match versions.any(|it| VERSIONS_WITHOUT_RECORDS.contains(&it.as_str())) {
+        true => "stopped, unreachable, or Weir 0.5.0 or older",
+        false => "stopped or unreachable",
+    };
     let mut nodes = Vec::from_iter(missing.iter().take(NOTE_NODES_MAX).map(String::as_str)).join(", ");
     if missing.len() > NOTE_NODES_MAX {
         nodes += &format!(" and {} more", missing.len() - NOTE_NODES_MAX);
     }
-    (!missing.is_empty())
-        .then(|| format!("No records from {nodes}: stopped, unreachable, or Weir 0.5.0 or older."))
+    (!missing.is_empty()).then(|| format!("No records from {nodes}: {causes}."))
 }

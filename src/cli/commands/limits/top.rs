@@ -8,6 +8,7 @@ use http::{Method, StatusCode};
 use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, NodeState, PeersView};
 use weir_client::admin::AdminClient;
 use weir_client::http::require_ok;
+use weir_core::SyncMode;
 use weir_core::text::sanitize;
 
 use super::format::{format_usage, reset_time_cell};
@@ -19,6 +20,8 @@ struct Ranking {
     rows: Vec<Row>,
     /// The nodes whose denials are included.
     reporting_nodes: BTreeSet<String>,
+    /// Whether a row belongs to a rule in local mode.
+    has_local_rows: bool,
     units: RuleUnits,
 }
 
@@ -52,7 +55,14 @@ fn raise_denials_to_local(row: Row) -> Row {
 
 impl Ranking {
     fn new(view: ClusterRanking) -> Self {
+        let mut local_rules = view.rules.iter().filter(|rule| rule.mode == SyncMode::Local);
+        let has_rows = |rule: &String| {
+            view.limits
+                .iter()
+                .any(|row| row.ranked.counted.rule.as_ref() == Some(rule))
+        };
         Self {
+            has_local_rows: local_rules.any(|rule| has_rows(&rule.name)),
             rows: view.limits.into_iter().map(raise_denials_to_local).collect(),
             reporting_nodes: view.node_id.into_iter().chain(view.answered).collect(),
             units: RuleUnits(view.money_rules),
@@ -79,6 +89,11 @@ impl Ranking {
             table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
         }
         let mut out = table_text(&table);
+        if self.has_local_rows && nodes > 1 {
+            out.push_str(
+                "\nIn local mode, USED is the count of this node, and DENIALS is the sum of all nodes.\n",
+            );
+        }
         if self.reporting_nodes.len() < nodes {
             let covered = self.reporting_nodes.len();
             out += &format!(
