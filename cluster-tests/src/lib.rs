@@ -7,7 +7,7 @@
 //! - [`clients`]: load generators, built on [`http_client`].
 //! - [`host`]: clocks, disks, ports and network namespaces.
 //! - [`gossip`]: intercepts and forges datagrams.
-//! - [`discovery`]: pods that find each other through a real DNS server.
+//! - [`discovery`]: pods and hosts that find each other through a real DNS server.
 //! - [`api_server`]: a fake Kubernetes API server.
 //! - [`faults`]: random faults, and the oracle for their effects.
 //! - [`wait`] polls for conditions, and [`prerequisite`] skips the tests that cannot run.
@@ -38,6 +38,7 @@ pub use clients::keep_alive::Client;
 pub use clients::tally::Tally;
 pub use cluster::Cluster;
 pub use cluster::builder::ClusterBuilder;
+pub use discovery::hosts::Hosts;
 pub use discovery::pods::Pods;
 pub use gossip::proxy::GossipProxy;
 pub use host::clock::Window;

@@ -1,6 +1,6 @@
-# Shared configuration for a three-node cluster. Set per-node values in the environment:
+# Shared configuration for three hosts. Each node takes its host's name as its ID.
 #
-#   WEIR_NODE_ID=a  WEIR_ADVERTISE=10.0.0.1:7946  weir run --config three-nodes.yaml
+#   weir run --config three-nodes.yaml
 #
 # Generate `key_file` once with `weir keygen` and copy it to every node. Set WEIR_IDENTITY_SECRET
 # to the same long random string on every node.
@@ -13,13 +13,13 @@ admin:
 cluster:
   id: shop
   gossip: 0.0.0.0:7946
-  # A node ignores its own address, so all nodes can use the same list.
-  seeds: [10.0.0.1:7946, 10.0.0.2:7946, 10.0.0.3:7946]
+  # Host names or addresses. A node ignores its own, so all nodes can use the same list.
+  seeds: [weir-1:7946, weir-2:7946, weir-3:7946]
   key_file: /etc/weir/gossip.key
 
 sync:
   mode: gossip
-  # Assume three nodes even while some are restarting.
+  # With fewer nodes, `weir status` reports the seeds that do not answer.
   min_replicas: 3
 
 rules:

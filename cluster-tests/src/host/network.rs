@@ -41,6 +41,8 @@ pub struct Host {
     ipv6: Ipv6Addr,
     /// The directory that is mounted as `/etc` on this host, if any.
     etc_dir: Option<PathBuf>,
+    /// The host name, if it differs from that of the machine.
+    name: Option<String>,
     /// The host's private disk, if any.
     disk: Option<Disk>,
 }
@@ -127,6 +129,12 @@ impl Network {
         }
     }
 
+    /// Gives the host at `index` its own `name` and `/etc`, for processes that are started from now on.
+    pub(crate) fn set_identity(&mut self, index: usize, name: &str, etc_dir: &Path) {
+        self.hosts[index].name = Some(name.to_owned());
+        self.hosts[index].etc_dir = Some(etc_dir.to_owned());
+    }
+
     /// Gives every host its own disk of the given size. Processes that are started from now on see it at `mount_point`.
     pub fn add_disks(&mut self, mount_point: &Path, bytes: usize) {
         for host in &mut self.hosts {
@@ -199,6 +207,19 @@ impl Host {
         let mut command = vec!["nsenter".to_owned(), self.nsenter_flag()];
         command.extend(self.disk.as_ref().map(Disk::nsenter_flag));
         command.push("--".to_owned());
+        if let Some(name) = &self.name {
+            command.extend(
+                [
+                    "unshare",
+                    "--uts",
+                    "sh",
+                    "-c",
+                    r#"hostname "$0" && exec "$@""#,
+                    name,
+                ]
+                .map(str::to_owned),
+            );
+        }
         if let Some(folder) = &self.etc_dir {
             let mount = r#"mount --bind "$0" /etc && exec "$@""#;
             command.extend(["unshare", "--mount", "sh", "-c", mount].map(str::to_owned));
@@ -218,6 +239,14 @@ impl Host {
         run_command(&command[0], &[&before[..], &[program], args].concat())
     }
 
+    /// Runs a shell `script` that changes the host's interfaces, routes or firewall.
+    ///
+    /// # Panics
+    /// A command fails.
+    pub fn configure_network(&self, script: &str) {
+        self.run_net_tool("sh", &["-ec", script]);
+    }
+
     /// Creates the host at `index`, and connects it with a veth pair to the bridge in the calling thread's namespace.
     fn create(index: usize) -> Self {
         let namespace = Namespace::with_network();
@@ -233,6 +262,7 @@ impl Host {
             address: address.into(),
             ipv6: Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, last.into()),
             etc_dir: None,
+            name: None,
             disk: None,
         };
         host.run_ip_command(&["address", "add", &format!("{address}/24"), "dev", "eth0"]);

@@ -4,6 +4,7 @@
 //! - `limits`: one limit across a cluster.
 //! - `bounded`: bounded mode.
 //! - `gossip`: membership and transport.
+//! - `hosts`: three hosts that find each other by name, and the mistakes in setting them up.
 //! - `lifecycle`: shutdown, restarts and snapshots.
 //! - `configuration`: configuration files and reloads.
 //! - `admin`: the admin API and its commands.
@@ -13,6 +14,7 @@ mod admin;
 mod bounded;
 mod configuration;
 mod gossip;
+mod hosts;
 mod kubernetes;
 mod lifecycle;
 mod limits;

@@ -58,6 +58,15 @@ async fn restart_in_bounded_mode(cluster: &mut Cluster) {
 async fn a_window_keeps_gossip_mode_through_the_restarts_after_a_switch() {
     let mut cluster = start("gossip", 3).await;
     weir(&cluster, &["mode", "bounded"]).await;
+    let status = cluster.nodes[1]
+        .fetch_admin_json("/v1/status")
+        .await
+        .expect("the node responds");
+    let findings = status["findings"].to_string();
+    assert!(
+        findings.contains("bounded mode is not fully active until"),
+        "{findings}"
+    );
     restart_in_bounded_mode(&mut cluster).await;
 }
 
