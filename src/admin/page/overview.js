@@ -7,7 +7,7 @@ const READING_GAP_MIN = 1000;
 // These keep the overview on one screen.
 const OVERVIEW_ROWS = { nodes: 5, clients: 5, findings: 2 };
 // The findings about nodes that the status does not list.
-const SPLIT_CODES = ["alone", "seed-silent", "gossip-rejected", "duplicate-node-id"];
+const SPLIT_CODES = ["alone", "seed-silent", "name-not-found", "gossip-rejected", "duplicate-node-id"];
 const OUTCOMES = ["admitted", "denied"];
 // The last response of `/v1/traffic`. Each node also has its `rates`, from its second reading on.
 let traffic = { at: 0, nodes: [] };

@@ -5,7 +5,7 @@ use weir_client::sync_mode::{switch, switch_now};
 
 use super::status;
 use crate::args::ModeArgs;
-use crate::output::print;
+use crate::output::{print, print_err};
 
 const SUSPENSION_NOTICE: &str = "Current bounded windows have given up their guarantee: they continue in gossip mode.\n\
                                  While a node of 0.6.0 remains, bursts can exceed the limit in those windows.\n\
@@ -27,6 +27,9 @@ pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
     } else {
         switch(args.node.address(), token.as_deref(), mode).await?
     };
+    if let Some(warning) = status::split_warning(&mut args.node.client()?).await {
+        print_err(warning);
+    }
     let notice = if args.now { SUSPENSION_NOTICE } else { "" };
     let noun = if nodes == 1 { "node" } else { "nodes" };
     print(format_args!(

@@ -16,6 +16,16 @@ use crate::terminal::{self, RenderedOutput, table_text, table_with_header};
 /// The exit code if a problem needs attention. It differs from the codes for a failed command and for invalid arguments.
 const EXIT_PROBLEMS: u8 = 3;
 
+/// The findings that mean that a node may be running outside the cluster.
+const SPLIT_CODES: [&str; 6] = [
+    "node-silent",
+    "alone",
+    "seed-silent",
+    "name-not-found",
+    "gossip-rejected",
+    "duplicate-node-id",
+];
+
 /// The variable in which the Helm chart's test lists the codes of findings that do not affect the exit code. It is no flag, because
 /// the chart also runs earlier images (ADR 82).
 const IGNORED_FINDINGS_VARIABLE: &str = "WEIR_HELM_TEST_IGNORE";
@@ -49,6 +59,17 @@ pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> 
     }
     let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
     Ok(build_status_view(&peers, &StatusInputs::default()))
+}
+
+/// Returns a warning line if `node` reports that it lacks a part of its cluster. The command has already succeeded, so a failure
+/// to read the status is ignored.
+pub(crate) async fn split_warning(node: &mut AdminClient) -> Option<String> {
+    let mut findings = fetch(node).await.ok()?.findings.into_iter();
+    let split = findings.find(|it| it.urgency > Urgency::Note && SPLIT_CODES.contains(&it.code.as_str()))?;
+    Some(format!(
+        "warning: this may not cover all nodes: {}",
+        sanitize(&split.problem)
+    ))
 }
 
 /// Returns the highest urgency of the findings other than the comma-separated `codes`.

@@ -79,9 +79,8 @@ impl ContactLog {
                 Some(member) if member.replica != owner.replica => return false,
                 Some(member) if member.live => None,
                 Some(member) if member.attributes.presence == Presence::Left => Some(FormerMember::Left),
-                Some(_) => Some(FormerMember::Unreachable),
                 None if owner.state == Some(FormerMember::Left) => return false,
-                None => Some(FormerMember::Lost),
+                _ => Some(FormerMember::Lost(owner.replica.clone())),
             };
             true
         });
@@ -100,7 +99,7 @@ impl ContactLog {
     }
 
     /// Returns whether `address` has failed to answer.
-    pub(super) fn is_silent(&self, address: &SocketAddr) -> bool {
+    fn is_silent(&self, address: &SocketAddr) -> bool {
         self.unanswered
             .get(address)
             .is_some_and(|it| it.count >= SILENT_CONTACTS_MIN)
@@ -118,7 +117,7 @@ impl ContactLog {
                 source: listing.kind,
                 seed_name: listing.seed_name.map(str::to_owned),
                 is_overdue: self.unanswered.get(address).is_some_and(Unanswered::is_overdue),
-                former_member: self.owners.get(address).and_then(|owner| owner.state),
+                former_member: self.owners.get(address).and_then(|owner| owner.state.clone()),
             }));
         }
         silent.sort_by_key(|it| it.address);
@@ -245,9 +244,9 @@ mod tests {
             assert_eq!(node.run(60, &[live("b", 1, PEER)]), []);
             assert_eq!(
                 node.run(30, &[dead(Presence::Staying)]),
-                [Some(FormerMember::Unreachable)]
+                [Some(FormerMember::Lost(replica("b", 1)))]
             );
-            assert_eq!(node.run(86_400, &[]), [Some(FormerMember::Lost)]);
+            assert_eq!(node.run(86_400, &[]), [Some(FormerMember::Lost(replica("b", 1)))]);
             assert_eq!(node.run(5, &[successor]), expected);
         }
     }
@@ -277,7 +276,7 @@ mod tests {
         assert_eq!(node.run(60, &[live("b", 1, PEER)]), []);
         node.aliases.clear();
         node.run(30, &[dead(Presence::Staying)]);
-        assert_eq!(node.run(3_600, &[]), [Some(FormerMember::Lost)]);
+        assert_eq!(node.run(3_600, &[]), [Some(FormerMember::Lost(replica("b", 1)))]);
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_core::replica::ReplicaId;
+
 /// A snapshot of the state of peer discovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiscoveryStatus {
@@ -73,14 +75,12 @@ pub enum SourceKind {
 }
 
 /// The state of a member that is no longer live.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FormerMember {
     /// It has recently left in an orderly shutdown.
     Left,
-    /// It stopped answering without leaving, and membership still lists it.
-    Unreachable,
-    /// It stopped answering without leaving, and membership has forgotten it.
-    Lost,
+    /// It stopped answering without leaving.
+    Lost(ReplicaId),
 }
 
 /// The lookup result of a DNS name used for peer discovery.

@@ -131,6 +131,13 @@ impl ClusterHandle {
         members
     }
 
+    /// Returns whether membership lists `replica`, in any state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_member(&self, replica: &ReplicaId) -> bool {
+        self.view.borrow().members.iter().any(|it| it.replica == *replica)
+    }
+
     /// Returns whether a replica was discovered so recently that the nodes may not have exchanged their records yet.
     #[doc(hidden)]
     #[must_use]

@@ -9,7 +9,7 @@ use weir_core::readings::{GapCause, UsageGap};
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, Window};
 use weir_telemetry::clock::wall_clock;
-use weir_telemetry::problem::{MissingNode, Problem, join_names};
+use weir_telemetry::problem::{Problem, join_names};
 
 use super::node::NodeParts;
 use crate::kubernetes::KubernetesStatus;
@@ -69,14 +69,12 @@ impl NodeParts {
                 join_names(peers.iter().map(|peer| peer.node.to_string()))
             )),
         }
-        // The history records a lost member, with the time from which its hits are missing.
-        let is_split = |it: &Problem| match it {
-            Problem::Alone { .. }
-            | Problem::GossipRejected { .. }
-            | Problem::DuplicateNodeId
-            | Problem::NodeIdReused { .. } => true,
-            Problem::SeedSilent { missing, .. } => matches!(missing, Some(MissingNode::BelowMinimum { .. })),
-            _ => false,
+        let is_split = |it: &Problem| {
+            use Problem::{Alone, DuplicateNodeId, GossipRejected, NodeIdReused};
+            matches!(
+                it,
+                Alone { .. } | GossipRejected { .. } | DuplicateNodeId | NodeIdReused { .. }
+            )
         };
         let describe = |problem: Problem| problem.finding("this node").problem;
         pending.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));
@@ -89,6 +87,7 @@ impl NodeParts {
                 .await;
             let recorded = recorded.unwrap_or_else(|error| vec![pending_gap(error.to_string())]);
             let all = pending.iter().cloned().map(pending_gap).chain(recorded);
+            let all = all.chain(self.monitor.missing_nodes_gap(window, wall_clock()));
             gaps.extend(all.map(|gap| (period, gap)));
         }
         let problems = self.cluster.snapshot_problems(wall_clock());

@@ -4,8 +4,9 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::task::spawn_blocking;
 use weir_cluster::Presence;
-use weir_core::UnixMillis;
 use weir_core::clients::{PeerReply, SurveyQuery};
+use weir_core::readings::{GapCause, UsageGap};
+use weir_core::{UnixMillis, Window};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::{Problem, join_names};
 
@@ -28,8 +29,36 @@ impl Monitor {
             .since(start.minus(PROBLEM_REPORT_INTERVAL))
     }
 
+    /// Returns the gap in the usage of `window` while the cluster is below `sync.min_replicas`, and listed nodes are missing. The
+    /// coverage history cannot know of a node that never connected.
+    #[must_use]
+    pub fn missing_nodes_gap(&self, window: Window, now: UnixMillis) -> Option<UsageGap> {
+        let cluster = self.cluster_state();
+        let complete_at = *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let (start, end) = (window.start.max(complete_at), window.end.min(now));
+        let (count, addresses) = (cluster.unknown_node_count, cluster.missing_addresses());
+        (count > 0 && start < end && !addresses.is_empty()).then(|| {
+            let message = format!(
+                "hits from {start} may be missing: the cluster is smaller than `sync.min_replicas`, and no node answers at {}; \
+                 export again once it has joined",
+                join_names(addresses.into_iter())
+            );
+            UsageGap {
+                missing: Some((0..count).map(|_| end.since(start)).sum()),
+                ..UsageGap::new(GapCause::Pending, Window { start, end }, message)
+            }
+        })
+    }
+
     pub(super) fn observe_members(&self, now: UnixMillis) {
         let members = self.cluster.members();
+        if self
+            .expected
+            .shortfall(members.iter().filter(|it| it.live).count())
+            == 0
+        {
+            *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        }
         let states = members.iter().map(|it| {
             (
                 it.replica.node.to_string(),

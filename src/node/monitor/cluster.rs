@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use weir_cluster::Member;
+use weir_cluster::{FormerMember, Member};
 use weir_config::identity_keys_differ;
 use weir_core::decide::{Limiter, Rules};
 use weir_core::gossip::AuditReport;
@@ -43,6 +43,8 @@ pub struct ClusterState {
     silence: Silence,
     /// The problems of those addresses, which an isolated node does not report separately.
     seed_problems: Vec<Problem>,
+    /// The number of nodes that `sync.min_replicas` expects beyond the live and the lost members.
+    pub(super) unknown_node_count: usize,
     /// The problems of members that share a node ID or an address.
     duplicate_problems: Vec<Problem>,
     /// The configuration digest of this node.
@@ -93,6 +95,15 @@ impl ClusterState {
         let expects_peers = status.discovery.addresses > 1 && !have_peers_left
             || expected.lacks_cluster_settings() && views.is_empty();
         let (silent, rejections) = (status.discovery.silent_addresses(), monitor.rejections());
+        // `node-silent` reports a lost member for as long as membership lists it.
+        let mut unreported = silent.to_vec();
+        unreported.retain(
+            |it| !matches!(&it.former_member, Some(FormerMember::Lost(lost)) if cluster.has_member(lost)),
+        );
+        let forgotten = unreported
+            .iter()
+            .filter(|it| matches!(it.former_member, Some(FormerMember::Lost(_))));
+        let unknown_node_count = expected.shortfall(1 + current.len() + forgotten.count());
         let mut duplicate_problems = duplicates::reused_ids(&members, &monitor.peer_problems());
         // A new member can have the address of one whose crash is not detected yet.
         if !cluster.has_new_member() {
@@ -120,7 +131,8 @@ impl ClusterState {
             has_share_by_node: has_share_by_node(&members),
             is_node_isolated: expects_peers && cluster.ready() && live_peer_count == 0,
             silence: expected.silence(silent, &rejections),
-            seed_problems: expected.problems(silent, live_peer_count + 1, &rejections),
+            seed_problems: expected.problems(&unreported, live_peer_count + 1, &rejections),
+            unknown_node_count,
             duplicate_problems,
             config_digest: local
                 .map(|it| it.attributes.config_digest.clone())
@@ -166,7 +178,7 @@ impl ClusterState {
         self.credential_mismatch_peers.contains(peer) || self.access_mismatches.contains_key(peer)
     }
 
-    /// Returns the listed addresses at which a node is missing, other than those of unreachable members.
+    /// Returns the listed addresses and names at which a node is missing, other than those of unreachable members.
     #[must_use]
     pub fn missing_addresses(&self) -> Vec<String> {
         let urgent = self.seed_problems.iter().filter_map(|problem| match problem {
@@ -175,7 +187,9 @@ impl ClusterState {
             }
             _ => None,
         });
-        urgent.flatten().cloned().collect()
+        let names = self.unresolved_discovery_names.iter().map(|(name, _)| name);
+        let names = names.filter(|_| self.unknown_node_count > 0);
+        urgent.flatten().chain(names).cloned().collect()
     }
 
     fn unreachable_problem(&self, peer: &NodeView) -> Problem {

@@ -68,6 +68,8 @@ pub struct Monitor {
     lease_wait_max: Duration,
     sources: MonitorSources,
     access_digest: Mutex<AccessDigest>,
+    /// The last time at which `sync.min_replicas` nodes were live.
+    complete_at: Mutex<UnixMillis>,
     history: History,
     known_nodes: Mutex<KnownNodes>,
     problem_set: Problems,
@@ -108,6 +110,7 @@ impl Monitor {
             expected: ExpectedCluster::new(config),
             lease_wait_max: config.sync.confirmation_wait,
             sources,
+            complete_at: Mutex::default(),
             access_digest: Mutex::default(),
             known_nodes: Mutex::default(),
             problem_set: Problems::default(),

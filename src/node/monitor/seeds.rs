@@ -35,6 +35,11 @@ impl ExpectedCluster {
         self.nodes_min > 1 && self.lacks_seeds && self.gossip.ip().is_loopback()
     }
 
+    /// Returns the number by which `nodes` is below `sync.min_replicas`.
+    pub(super) fn shortfall(&self, nodes: usize) -> usize {
+        self.nodes_min.saturating_sub(nodes)
+    }
+
     /// Describes the `silent` addresses, with their most likely cause.
     pub(super) fn silence(&self, silent: &[SilentAddress], rejections: &Rejections) -> Silence {
         let port = self.gossip.port();
@@ -50,6 +55,8 @@ impl ExpectedCluster {
             SilenceCause::NoSeeds
         } else if self.gossip.ip().is_loopback() && remote().next().is_some() {
             SilenceCause::Loopback(port)
+        } else if self.gossip.is_ipv4() && remote().any(|it| it.is_ipv6()) {
+            SilenceCause::Ipv4Only(port)
         } else if port != 0 && remote().any(|it| it.port() != port) {
             SilenceCause::OtherPort(port)
         } else {
@@ -69,10 +76,10 @@ impl ExpectedCluster {
         let nodes_min = self.nodes_min;
         let mut by_evidence: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for one in silent.iter().filter(|it| it.is_overdue) {
-            let missing = match (one.source, one.former_member) {
-                // `peer-unreachable` and `node-silent` report these.
-                (SourceKind::Dynamic, _) | (_, Some(FormerMember::Unreachable)) => continue,
-                (_, Some(FormerMember::Lost)) => Some(MissingNode::Lost),
+            let missing = match (one.source, &one.former_member) {
+                // `peer-unreachable` reports these.
+                (SourceKind::Dynamic, _) => continue,
+                (_, Some(FormerMember::Lost(_))) => Some(MissingNode::Lost),
                 _ if nodes < nodes_min => Some(MissingNode::BelowMinimum { nodes, nodes_min }),
                 // DNS caches still list a pod for a while after it has stopped.
                 (SourceKind::Dns, Some(FormerMember::Left)) => continue,
@@ -92,6 +99,7 @@ impl ExpectedCluster {
 
 #[cfg(test)]
 mod tests {
+    use weir_core::replica::{Generation, ReplicaId};
     use weir_telemetry::problem::Urgency::{Note, Now};
 
     use super::*;
@@ -103,14 +111,23 @@ mod tests {
             nodes_min: 3,
             lacks_seeds: false,
         };
+        let lost = ReplicaId {
+            node: "c".parse().unwrap(),
+            generation: Generation(1),
+        };
         for (source, former_member, is_overdue, nodes, urgency) in [
             (SourceKind::Seed, None, true, 3, Some(Note)),
             (SourceKind::Seed, None, true, 2, Some(Now)),
             (SourceKind::Seed, None, false, 2, None),
             (SourceKind::Seed, Some(FormerMember::Left), true, 3, Some(Note)),
             (SourceKind::Seed, Some(FormerMember::Left), true, 2, Some(Now)),
-            (SourceKind::Seed, Some(FormerMember::Unreachable), true, 2, None),
-            (SourceKind::Seed, Some(FormerMember::Lost), true, 3, Some(Now)),
+            (
+                SourceKind::Seed,
+                Some(FormerMember::Lost(lost)),
+                true,
+                3,
+                Some(Now),
+            ),
             (SourceKind::Dns, None, true, 3, Some(Note)),
             (SourceKind::Dns, Some(FormerMember::Left), true, 3, None),
             (SourceKind::Dynamic, None, true, 2, None),

@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::finding::{Finding, Urgency};
 
+/// How to stop listing a node.
+pub(super) const RETIRE_REMEDY: &str =
+    "remove it from the records of `cluster.dns`, or from `cluster.seeds` and restart";
+
 /// The listed addresses at which no node answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Silence {
@@ -24,6 +28,8 @@ pub enum SilenceCause {
     NoSeeds,
     /// The node listens on loopback, and the addresses are on other hosts.
     Loopback(u16),
+    /// The node listens only on IPv4, and the addresses are IPv6.
+    Ipv4Only(u16),
     /// The addresses have another port than the node's own.
     OtherPort(u16),
     /// The node rejects datagrams from those addresses.
@@ -80,12 +86,14 @@ impl Silence {
             Some(MissingNode::BelowMinimum { nodes, nodes_min }) => (
                 Urgency::Now,
                 format!(", and the cluster has only {nodes} of {nodes_min} nodes (`sync.min_replicas`)"),
-                format!("{remedy}; if the cluster is meant to be smaller, lower `sync.min_replicas`"),
+                format!(
+                    "{remedy}; if the cluster is meant to be smaller, lower `sync.min_replicas` and restart"
+                ),
             ),
             Some(MissingNode::Lost) => (
                 Urgency::Now,
                 ", where a member stopped answering without leaving".to_owned(),
-                format!("{remedy}; if it is decommissioned, remove it from `cluster.seeds` or DNS"),
+                format!("{remedy}; if it is decommissioned, {RETIRE_REMEDY}"),
             ),
         };
         let problem = format!(
@@ -102,7 +110,7 @@ impl Silence {
     }
 
     fn remedy(&self, nodes: &str) -> String {
-        const GENERAL: &str = "run `weir status` on each missing node: if it shows another GOSSIP address, correct its \
+        const GENERAL: &str = "start each missing node, and run `weir status` there: if it shows another GOSSIP address, correct its \
             `cluster.gossip` or the seed; if not, allow UDP on that port in both directions, and use the same `cluster.id` and gossip key";
         match self.cause {
             SilenceCause::Unknown => GENERAL.to_owned(),
@@ -112,6 +120,7 @@ impl Silence {
             SilenceCause::Loopback(port) => {
                 format!("{nodes} gossips only on loopback: set `cluster.gossip` (--gossip) to 0.0.0.0:{port}, with a gossip key, and restart it")
             }
+            SilenceCause::Ipv4Only(port) => format!("{nodes} gossips only over IPv4: set `cluster.gossip` (--gossip) to [::]:{port}, and restart it"),
             SilenceCause::OtherPort(port) => format!(
                 "if all nodes gossip on port {port}, as {nodes} does, use that port in `cluster.seeds` or `cluster.dns`, and restart; otherwise, {GENERAL}"
             ),

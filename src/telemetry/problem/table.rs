@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use weir_rules::SyncMode;
 
 use super::burst_protection::Degradation;
-use super::discovery::{GossipMismatch, MissingNode, Silence};
+use super::discovery::{GossipMismatch, MissingNode, RETIRE_REMEDY, Silence};
 use super::finding::Urgency::{Note, Now, Soon};
 use super::finding::{Finding, format_duration, join_names};
 use super::service::ServiceProblem;
@@ -590,7 +590,7 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
     let (effect, if_gone) = match has_share {
         false => (
             "enforcing limits on its own",
-            "remove it from `cluster.seeds` or DNS, and this finding clears within 10 minutes".to_owned(),
+            format!("{RETIRE_REMEDY}, and this finding clears within 10 minutes"),
         ),
         true => (
             "using only its own allowance",

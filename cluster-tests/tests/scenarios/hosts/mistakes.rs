@@ -315,7 +315,7 @@ async fn one_node_lacks_the_cluster_section() {
             3,
             &[
                 "no answer from 10.77.0.13:7946 (weir-3)",
-                "run `weir status` on each missing node",
+                "run `weir status` there",
             ],
         )
         .await;

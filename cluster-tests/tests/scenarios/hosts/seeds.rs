@@ -48,7 +48,10 @@ async fn a_spare_seed_is_a_note_and_further_addresses_of_a_member_are_not() {
 async fn a_node_that_never_connected_is_missing_from_every_report() {
     cluster_tests::require!(Namespaces, DnsServer);
     let mut hosts = Hosts::install().await;
-    const COMMANDS: [&str; 3] = [
+    const COMMANDS: [&str; 6] = [
+        "limits top",
+        "limits set per-client 10/year",
+        "mode gossip",
         "usage --rule per-client",
         "limits denials",
         "limits ban per-client 192.0.2.66 --for 1h",
@@ -114,4 +117,40 @@ async fn a_stale_dns_record_of_a_node_that_has_left_is_not_reported() {
     hosts
         .await_status(FIRST_TWO, 0, &["gets no answer from 10.77.0.99:7946: "])
         .await;
+}
+
+#[tokio::test]
+async fn a_seed_that_never_resolved_is_missing_from_usage_reports() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut hosts = Hosts::install().await;
+    hosts.edit_config(ALL, "by: ip", "by: ip\n    report: true");
+    hosts.dns.publish("weir-3", &[]);
+    hosts.configure_network(THIRD, BLOCK_GOSSIP);
+    hosts.start();
+    hosts
+        .await_status(FIRST_TWO, 3, &["2 nodes, all ready", "weir-3:7946"])
+        .await;
+    let (_, output) = hosts.run(0, "usage --rule per-client").await;
+    assert!(output.contains("no node answers at weir-3:7946"), "{output}");
+}
+
+#[tokio::test]
+async fn a_stopped_seed_is_not_missing_from_an_earlier_window() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut hosts = Hosts::install().await;
+    hosts.edit_config(ALL, "by: ip", "by: ip\n    report: true");
+    hosts.start();
+    hosts.assert_one_limit(CLIENT).await;
+    hosts.nodes[2].terminate();
+    hosts.await_status(FIRST_TWO, 3, &["only 2 of 3 nodes"]).await;
+    for (window, is_missing) in [("previous", false), ("current", true)] {
+        let (code, output) = hosts
+            .run(0, &format!("usage --rule per-client --window {window}"))
+            .await;
+        assert_eq!(
+            (code, output.contains("no node answers")),
+            (Some(0), is_missing),
+            "{output}"
+        );
+    }
 }

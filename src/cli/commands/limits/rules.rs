@@ -15,6 +15,8 @@ use crate::commands::limits::format::{
     format_amount, format_notes, lower_bound, print_text_or_json, rule_path, whole_seconds,
 };
 use crate::commands::limits::units::RuleUnits;
+use crate::commands::status::split_warning;
+use crate::output::print_err;
 use crate::terminal::{table_text, table_with_header};
 
 /// The time that a change may take to reach every live node: fifty gossip rounds at the default interval.
@@ -43,6 +45,9 @@ pub(super) async fn change(
     };
     if let Ok(outcome) = tokio::time::timeout(PROPAGATION_TIMEOUT, polling).await {
         outcome?;
+        if let Some(warning) = split_warning(node).await {
+            print_err(warning);
+        }
         return print_text_or_json(args, &view, || format_change(&view, units));
     }
     anyhow::bail!(

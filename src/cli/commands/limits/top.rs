@@ -13,6 +13,7 @@ use weir_core::text::sanitize;
 
 use super::format::{format_usage, reset_time_cell};
 use super::units::RuleUnits;
+use crate::commands::status::split_warning;
 use crate::terminal::{RenderedOutput, table_text, table_with_header};
 
 /// The ranking from one node.
@@ -30,8 +31,10 @@ pub(super) async fn fetch(node: &mut AdminClient, count: u16) -> anyhow::Result<
     let ranking = Ranking::new(fetch_ranking(node, count).await?);
     let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
     let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
+    let mut text = ranking.render(1 + live.count());
+    text.extend(split_warning(node).await.map(|warning| format!("\n{warning}\n")));
     Ok(RenderedOutput {
-        text: ranking.render(1 + live.count()),
+        text,
         json: serde_json::to_string_pretty(&ranking.rows)?,
     })
 }

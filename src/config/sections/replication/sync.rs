@@ -67,8 +67,8 @@ static UPDATE_SUPPRESSION_THRESHOLD_PERMILLE: Setting<u32> = key("epsilon", Frac
 
 static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     .doc(
-        "Minimum node count assumed when deciding how early to send updates. Set it to the cluster size. \
-         Unlike `bounded.min_roster`, it never blocks requests.",
+        "Minimum node count assumed when deciding how early to send updates. Set it to the cluster size: \
+         with fewer nodes, a seed that does not answer is a finding. Unlike `bounded.min_roster`, it never blocks requests.",
     )
     // By default, the cluster is assumed to consist only of the nodes that this node can see.
     .default("1")
