@@ -48,12 +48,11 @@ pub(super) struct Routes {
 }
 
 /// The peer addresses that discovery knows.
-#[derive(Default)]
 pub(super) struct KnownPeers {
     /// The addresses that seeds and DNS names list.
     pub(super) listed: Vec<SocketAddr>,
-    /// The listed addresses that do not answer.
-    pub(super) silent: BTreeSet<SocketAddr>,
+    /// Whether every path that works has had time to deliver an answer.
+    pub(super) are_answers_due: bool,
     /// The senders of membership messages, whether listed or not.
     pub(super) senders: BTreeSet<SocketAddr>,
 }
@@ -80,13 +79,13 @@ impl Routes {
 
     /// Returns the address to advertise in place of `guess`, which stays if it is as good as any other.
     pub(super) fn correct(&self, guess: IpAddr, peers: &KnownPeers) -> IpAddr {
-        let by_evidence = [
-            self.to_other_hosts(peers.listed.iter().filter(|peer| !peers.silent.contains(peer))),
-            self.to_other_hosts(&peers.listed),
-            self.own_among(&peers.listed),
-            // The only seed of a cluster learns of other hosts when they contact it.
-            self.to_other_hosts(&peers.senders),
-        ];
+        let (listed, own) = (self.to_other_hosts(&peers.listed), self.own_among(&peers.listed));
+        // The only seed of a cluster learns of other hosts when they contact it.
+        let contacted = self.to_other_hosts(&peers.senders);
+        let by_evidence = match peers.are_answers_due {
+            true => [self.to_answering(peers), [own, contacted].concat(), listed],
+            false => [listed, own, contacted],
+        };
         let best = by_evidence.into_iter().find(|ips| !ips.is_empty());
         let others = best.filter(|ips| !ips.contains(&guess));
         others.and_then(|ips| ips.first().copied()).unwrap_or(guess)
@@ -94,8 +93,11 @@ impl Routes {
 
     /// Returns whether a listed peer has answered over the interface with the address `ip`.
     pub(super) fn is_confirmed(&self, ip: IpAddr, peers: &KnownPeers) -> bool {
-        let answering = peers.listed.iter().filter(|peer| peers.senders.contains(peer));
-        self.to_other_hosts(answering).contains(&ip)
+        self.to_answering(peers).contains(&ip)
+    }
+
+    fn to_answering(&self, peers: &KnownPeers) -> Vec<IpAddr> {
+        self.to_other_hosts(peers.listed.iter().filter(|peer| peers.senders.contains(peer)))
     }
 
     /// Returns the source address for each of `peers` that is on another host.
@@ -235,41 +237,58 @@ mod tests {
 
     #[test]
     fn a_guess_changes_only_for_better_evidence() {
-        for (guess, [listed, silent, senders], expected, is_confirmed) in [
-            (DEFAULT_ROUTE, ["", "", ""], DEFAULT_ROUTE, false),
-            (DEFAULT_ROUTE, ["10.0.0.1", "", ""], PRIVATE, false),
-            (DEFAULT_ROUTE, ["10.0.0.2", "10.0.0.2", ""], PRIVATE, false),
+        // Each case has the expected address before and after answers are due.
+        for (guess, listed, senders, expected, is_confirmed) in [
+            (DEFAULT_ROUTE, "", "", [DEFAULT_ROUTE; 2], false),
+            (DEFAULT_ROUTE, "10.0.0.1", "", [PRIVATE; 2], false),
+            (DEFAULT_ROUTE, "10.0.0.2", "", [PRIVATE; 2], false),
             // A spare seed behind the default route.
             (
                 DEFAULT_ROUTE,
-                ["192.0.2.9 10.0.0.2", "192.0.2.9", "10.0.0.2"],
-                PRIVATE,
+                "192.0.2.9 10.0.0.2",
+                "10.0.0.2",
+                [DEFAULT_ROUTE, PRIVATE],
                 true,
             ),
-            // The IPv6 answer of a dual-stack peer arrives first.
-            (PRIVATE, ["10.0.0.2 fd00::2", "", "fd00::2"], PRIVATE, false),
+            (
+                DEFAULT_ROUTE,
+                "192.0.2.9 127.0.1.1",
+                "10.0.0.2",
+                [DEFAULT_ROUTE, PRIVATE],
+                false,
+            ),
+            // A dual-stack peer.
             (
                 PRIVATE,
-                ["10.0.0.2 fd00::2", "10.0.0.2", "fd00::2"],
-                PRIVATE_IPV6,
+                "10.0.0.2 fd00::2",
+                "fd00::2",
+                [PRIVATE, PRIVATE_IPV6],
+                true,
+            ),
+            (
+                PRIVATE,
+                "10.0.0.2 fd00::2",
+                "10.0.0.2 fd00::2",
+                [PRIVATE; 2],
                 true,
             ),
             // A container on this host makes the first contact.
-            (PRIVATE, ["10.0.0.2", "10.0.0.2", "172.18.0.9"], PRIVATE, false),
-            (LOOPBACK, ["127.0.1.1", "", "127.0.0.1"], LOOPBACK, false),
-            (LOOPBACK, ["127.0.1.1", "", "10.0.0.2"], PRIVATE, false),
+            (PRIVATE, "10.0.0.1 10.0.0.2", "172.18.0.9", [PRIVATE; 2], false),
+            (LOOPBACK, "127.0.1.1", "127.0.0.1", [LOOPBACK; 2], false),
+            (LOOPBACK, "127.0.1.1", "10.0.0.2", [PRIVATE; 2], false),
         ] {
-            let peers = KnownPeers {
+            let peers = |are_answers_due| KnownPeers {
                 listed: addresses(listed),
-                silent: addresses(silent),
                 senders: addresses(senders),
+                are_answers_due,
             };
-            let ip = routes(true).correct(guess.parse().unwrap(), &peers);
-            let found = (ip.to_string(), routes(true).is_confirmed(ip, &peers));
+            let ips =
+                [false, true].map(|is_due| routes(true).correct(guess.parse().unwrap(), &peers(is_due)));
+            assert_eq!(ips.map(|ip| ip.to_string()), expected, "{listed}; {senders}");
             assert_eq!(
-                found,
-                (expected.to_owned(), is_confirmed),
-                "{listed}; {silent}; {senders}"
+                routes(true).is_confirmed(ips[1], &peers(true)),
+                is_confirmed,
+                "{listed}; {senders}"
             );
         }
     }

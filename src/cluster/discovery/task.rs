@@ -25,6 +25,8 @@ use crate::membership::chitchat_transport::MessageSenders;
 
 /// The maximum sleep of the loop. A DNS answer or a membership change ends it earlier.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
+/// The time after the first membership message by which every path that works has delivered one.
+const ANSWER_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The task that resolves seeds and DNS names, and passes their addresses to chitchat.
 pub(crate) struct Discovery {
@@ -38,6 +40,7 @@ pub(crate) struct Discovery {
     advertised: SocketAddr,
     /// Whether `advertised` is a guess that no listed peer has confirmed yet.
     is_address_guessed: bool,
+    first_message_at: Option<Duration>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
 
@@ -85,6 +88,7 @@ impl Discovery {
             bound,
             advertised,
             is_address_guessed: config.is_address_guessed,
+            first_message_at: None,
             status,
         };
         (discovery, receiver)
@@ -110,7 +114,7 @@ impl Discovery {
             // Before the handshakes, so that the first one already carries a corrected address.
             let current = Arc::clone(&view.borrow());
             chitchat
-                .with_chitchat(|it| self.update_addresses(it, &current))
+                .with_chitchat(|it| self.update_addresses(it, &current, now))
                 .await;
             for address in due {
                 self.record_contact(address, now);
@@ -177,7 +181,7 @@ impl Discovery {
     }
 
     /// Records which addresses have answered, and publishes those of this node.
-    fn update_addresses(&mut self, chitchat: &mut Chitchat, view: &ClusterView) {
+    fn update_addresses(&mut self, chitchat: &mut Chitchat, view: &ClusterView, now: Duration) {
         let listed = self.scheduler.listed();
         let local = self.scheduler.local_addresses();
         self.contacts
@@ -186,20 +190,22 @@ impl Discovery {
             .handle_answers(&self.senders.borrow(), &(&listed - local));
         let aliases = &listed & local;
         if self.is_address_guessed {
-            self.correct_advertised_address(listed);
+            self.correct_advertised_address(listed, now);
         }
         addresses::publish(chitchat, self.advertised, aliases);
     }
 
-    fn correct_advertised_address(&mut self, listed: BTreeSet<SocketAddr>) {
+    fn correct_advertised_address(&mut self, listed: BTreeSet<SocketAddr>, now: Duration) {
+        let senders = self.senders.borrow().clone();
+        if !senders.is_empty() {
+            self.first_message_at.get_or_insert(now);
+        }
         let peers = KnownPeers {
-            silent: listed
-                .iter()
-                .copied()
-                .filter(|it| self.contacts.is_silent(it))
-                .collect(),
             listed: Vec::from_iter(listed),
-            senders: self.senders.borrow().clone(),
+            are_answers_due: self
+                .first_message_at
+                .is_some_and(|at| now >= at + ANSWER_DELAY_MAX),
+            senders,
         };
         let routes = Routes::of_host(self.bound);
         let ip = routes.correct(self.advertised.ip(), &peers);

@@ -87,10 +87,14 @@ impl LeaseStats {
         now: UnixMillis,
     ) -> Self {
         let rules = limiter.rules();
-        let mut modes = rules.iter().map(|(_, rule)| rule.mode_in(limiter.mode()));
-        let uses_leases = modes.any(|mode| mode == SyncMode::Gossip);
+        let uses = |mode| rules.iter().any(|(_, rule)| rule.mode_in(limiter.mode()) == mode);
+        let (uses_leases, is_bounded) = (uses(SyncMode::Gossip), uses(SyncMode::Bounded));
         let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
-        let links = health.links.iter().filter(|_| uses_leases);
+        // Bounded mode needs no leases, but transfers its allowance over the same links.
+        let links = health
+            .links
+            .iter()
+            .filter(|link| uses_leases || is_bounded && link.state == LinkState::Unreachable);
         let outdated = links.clone().filter(|link| {
             !wait.is_zero() && link.state != LinkState::Unsupported && old_peers.contains(&link.peer)
         });

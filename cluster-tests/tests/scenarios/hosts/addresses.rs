@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use cluster_tests::host::clock::now_unix_ms;
 use cluster_tests::{DEADLINE, Hosts, wait_until};
 
-use super::{ALL, CLIENT, SEEDS, THIRD};
+use super::{ALL, BLOCK_GOSSIP, CLIENT, SEEDS, THIRD};
 
 const GOSSIP_ADDRESSES: &[&str] = &["10.77.0.11:7946", "10.77.0.12:7946", "10.77.0.13:7946"];
 /// Adds a default route that leads to no peer. As in containers, its interface has the same address on every host.
@@ -152,4 +152,41 @@ async fn a_node_behind_nat_is_diagnosed_and_works_with_an_explicit_address() {
     hosts.restart(THIRD).await;
     hosts.await_status(ALL, 0, GOSSIP_ADDRESSES).await;
     hosts.assert_one_limit(CLIENT).await;
+}
+
+#[tokio::test]
+async fn dual_stack_nodes_use_ipv6_if_ipv4_is_blocked() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut hosts = Hosts::install().await;
+    hosts.network.add_ipv6();
+    for (index, node) in hosts.nodes.iter().enumerate() {
+        let host = hosts.network.host(index);
+        hosts
+            .dns
+            .publish(node.id(), &[host.address(), host.ipv6().into()]);
+    }
+    hosts.configure_network(ALL, BLOCK_GOSSIP);
+    hosts.edit_config(ALL, "0.0.0.0:7946", "'[::]:7946'");
+    hosts.start();
+    hosts
+        .await_status(
+            ALL,
+            0,
+            &["[fd00:77::b]:7946", "[fd00:77::c]:7946", "[fd00:77::d]:7946"],
+        )
+        .await;
+    hosts.assert_one_limit(CLIENT).await;
+}
+
+#[tokio::test]
+async fn a_wrong_explicit_address_is_kept_and_reported_in_bounded_mode() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut hosts = Hosts::install().await;
+    hosts.edit_config(ALL, "mode: gossip", "mode: bounded");
+    hosts.edit_config(ALL, "10/year", "10/5s");
+    hosts.set_variable(THIRD, "WEIR_ADVERTISE", Some("10.77.0.99:7946"));
+    hosts.start();
+    hosts
+        .await_status(ALL, 3, &["cannot reach weir-3 (10.77.0.99:7946)"])
+        .await;
 }
