@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use http::Method;
 use serde_json::{Value, json};
 
 use super::cluster_digest::hash_parts;
 use super::consumer_digest::hash_unordered;
 use crate::sections::consumers::auth::auth_to_json;
 use crate::text::format::encode_hex;
-use crate::{Config, RouteAction, RouteConfig, UserAgents};
+use crate::{Config, PathMatch, RouteAction, RouteConfig, RouteMatch, UserAgents};
 
 /// The maximum number of entries, which then take 8 kB of gossip. With more routes, each entry covers a group of them.
 const ENTRIES_MAX: u16 = 512;
@@ -93,14 +94,33 @@ impl AccessDigest {
 /// upstream of `external_auth` can differ between hosts.
 fn access_rules(route: &RouteConfig) -> Value {
     let terms = &route.terms;
-    json!({
+    let mut rules = json!({
         "auth": route.auth.as_ref().map(auth_to_json),
         "basic_auth": terms.basic_auth.is_some(),
         "external_auth": terms.external_auth.as_ref().map(|it| it.path.path()),
         "ip_restriction": terms.ip_restriction.as_ref().map(|it| json!({"allow": it.allow, "deny": it.deny})),
         "user_agents": terms.user_agents.as_ref().map(UserAgents::to_json),
         "rejects": matches!(&route.action, RouteAction::Respond(it) if it.status.is_client_error()),
-    })
+    });
+    // If a protected route moves, a node that missed the change serves the new path from another route.
+    if rules.as_object().is_some_and(|rules| rules.values().any(is_set)) {
+        rules["matches"] = route.matches.iter().map(path_and_methods).collect();
+    }
+    rules
+}
+
+fn path_and_methods(one: &RouteMatch) -> Value {
+    let (kind, path) = match &one.path {
+        PathMatch::Exact(path) => ("exact", path.as_str()),
+        PathMatch::Prefix(path) => ("prefix", path.as_str()),
+        PathMatch::Start(path) => ("start", path.as_str()),
+        PathMatch::Regex(pattern) => ("regex", pattern.as_str()),
+    };
+    json!({kind: path, "methods": one.methods.iter().map(Method::as_str).collect::<Value>()})
+}
+
+fn is_set(value: &Value) -> bool {
+    !matches!(value, Value::Null | Value::Bool(false))
 }
 
 /// Returns a hash that ignores the order of lists. It also ignores unset keys, so that a later version can add some.
@@ -108,9 +128,7 @@ fn hash_json(value: &Value) -> [u8; 32] {
     match value {
         Value::Array(items) => hash_unordered(items.iter().map(hash_json)),
         Value::Object(entries) => {
-            let set = entries
-                .iter()
-                .filter(|(_, value)| !matches!(value, Value::Null | Value::Bool(false)));
+            let set = entries.iter().filter(|(_, value)| is_set(value));
             hash_unordered(set.map(|(key, value)| hash_parts(&[key.as_bytes(), &hash_json(value)])))
         }
         scalar => hash_parts(&[scalar.to_string()]),
@@ -123,9 +141,10 @@ mod tests {
 
     use super::*;
 
-    const ACCESS_RULES: [&str; 9] = [
+    const ACCESS_RULES: [&str; 10] = [
         "upstream: app",
         "upstream: app, auth: on",
+        "upstream: app, auth: on, methods: POST",
         "upstream: app, auth: {allow: 'consumer:acme'}",
         "upstream: app, basic_auth: {users: 'ann:{PLAIN}a'}",
         "upstream: app, external_auth: {upstream: app, path: /check}",
@@ -174,6 +193,11 @@ mod tests {
         let own = "upstream: app, external_auth: {upstream: app, path: /c}, ip_restriction: {allow: [10.0.0.1, 10.0.0.2]}";
         let peer = "upstream: other, external_auth: {upstream: other, path: /c}, ip_restriction: {allow: [10.0.0.2, 10.0.0.1]}";
         assert!(differences(&[own], &[peer]).is_empty());
+    }
+
+    #[test]
+    fn the_matches_of_a_public_route_do_not_matter() {
+        assert!(differences(&["upstream: app"], &["upstream: app, methods: GET"]).is_empty());
     }
 
     #[test]
