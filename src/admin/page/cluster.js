@@ -28,7 +28,8 @@ function showModes(status, { mode: current, conflicts = {} }) {
   show("modes", Object.entries(MEANINGS).map(([mode, meaning]) => {
     const change = button(`modes:${mode}`, "Switch…", () => confirmChange(modeChange(mode, current)));
     change.setAttribute("aria-label", `Switch all nodes to ${mode}`);
-    const state = mode === current ? badge("good", "active") : conflicts[mode] ? null : element("div", "actions", change);
+    const active = pendingSwitch(status) ? badge("soon", "pending") : badge("good", "active");
+    const state = mode === current ? active : conflicts[mode] ? null : element("div", "actions", change);
     const reason = conflicts[mode] && detail(prose(`Unavailable because of ${conflicts[mode]}.`));
     return element("li", "", element("div", "grow", element("b", "", mode), detail(meaning), reason), state);
   }));

@@ -15,6 +15,8 @@ let chartPoints = [];
 
 const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
 const urgentFindings = (status) => status.findings.filter((finding) => finding.urgency !== "note");
+// A switch to bounded mode is only a note, but the mode's promise does not hold yet.
+const pendingSwitch = (status) => status.findings.find(({ code, urgency }) => code === "modes-differ" && urgency === "note");
 const needAttention = (count) => `${counted(count, "finding")} ${count === 1 ? "needs" : "need"} attention`;
 const isSameRun = (a, b) => a.node_id === b.node_id && a.generation === b.generation;
 
@@ -43,9 +45,7 @@ function showAnswer(status) {
   // A rule can have its own mode, so only the weakest promise holds for all. A limit that comes with each call has no rule.
   const mode = ["local", "gossip", "bounded"].find((name) => enforced.some((rule) => rule.mode === name)) ?? status.mode;
   let [kind, headline, meaning] = ["good", `${liveCount} nodes enforce each limit together`, MEANINGS[mode]];
-  // A switch to bounded mode is only a note, but the mode's promise does not hold yet.
-  const pendingSwitch = status.findings.find(({ code, urgency }) => code === "modes-differ" && urgency === "note");
-  const first = status.urgency === "now" ? status.findings[0] : pendingSwitch ?? urgentFindings(status)[0];
+  const first = status.urgency === "now" ? status.findings[0] : pendingSwitch(status) ?? urgentFindings(status)[0];
   if (first) {
     // A finding states its cause, and then details after a colon.
     const [cause, ...details] = first.problem.split(": ");
