@@ -4067,3 +4067,5 @@ const _: () = { fn pin<'this>(a0: &'this crate::unnamed::node::CompletedWaits) -
 const _: () = { fn pin() where crate::unnamed::node::CompletedWaits: std::default::Default + std::fmt::Debug + std::marker::Send + std::marker::Sync + std::marker::Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe {} };
 
 // Added by commit f6e9e93f: nothing.
+
+// Added by commit e46e5222: nothing.
