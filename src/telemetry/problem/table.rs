@@ -173,6 +173,8 @@ pub enum Problem {
     AuthStale,
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
+    /// A new client recently found `proxy.connections_max` connections open.
+    ConnectionsFull,
     /// Requests recently had forwarding headers from an address that is not a trusted proxy.
     ProxyNotTrusted { address: String },
     /// Trusted proxies recently sent requests without a usable client address.
@@ -570,6 +572,12 @@ impl Problem {
                 "client-ip-unusable",
                 "trusted proxies send no usable client address to {nodes}, so IP limits, exemptions and allowlists apply to the proxy's address",
                 "make the proxies set `X-Forwarded-For`, or name their header in `proxy.client_ip_header`; this finding clears after 5 minutes without such requests",
+            ),
+            Self::ConnectionsFull => finding!(
+                Now,
+                "connections-full",
+                "`proxy.connections_max` was reached on {nodes}, so idle connections are closed early, and new clients wait if none is idle",
+                "raise `proxy.connections_max` and restart, or add nodes; this finding clears 5 minutes after the limit was last reached",
             ),
             Self::MemoryPressure => finding!(
                 Now,
