@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use weir_core::clients::{SurveyQuery, tier_id};
-use weir_core::decide::Limiter;
+use weir_core::decide::{KeyLoad, Limiter};
 use weir_core::{KeyHash, UnixMillis, Window};
 
 use super::peer_counters::PeerCounters;
@@ -102,12 +102,36 @@ impl Survey {
 
     /// Adds the state of this node. Scans its buckets.
     pub(crate) fn add_local_state(&mut self, limiter: &Limiter, now: UnixMillis) {
+        self.add_local_denials(limiter, now);
+        self.add_local_loads(limiter.key_loads());
+    }
+
+    /// Like [`Survey::add_local_state`], but omits the loads that cannot be among the first `count` by `rank`. Returns how many
+    /// of the omitted limits are in use.
+    pub(crate) fn add_top_local_state(
+        &mut self,
+        limiter: &Limiter,
+        count: usize,
+        rank: &dyn Fn(u64, u64) -> (u64, u64),
+        now: UnixMillis,
+    ) -> u64 {
+        self.add_local_denials(limiter, now);
+        let known = self.loads.keys().copied().chain(self.denied_keys());
+        let (loads, omitted) = limiter.top_key_loads(known.collect(), count.max(1), rank, now);
+        self.add_local_loads(loads);
+        omitted
+    }
+
+    fn add_local_denials(&mut self, limiter: &Limiter, now: UnixMillis) {
         for it in limiter.denied_keys().read(now) {
             let denials = self.denials_mut(it.rule, it.key, it.window);
             denials.local += it.count;
             denials.cluster_total = denials.cluster_total.saturating_add(it.count);
         }
-        for it in limiter.key_loads() {
+    }
+
+    fn add_local_loads(&mut self, loads: Vec<KeyLoad>) {
+        for it in loads {
             let load = self.loads.entry((it.rule, it.key)).or_default();
             (load.local_slots_used, load.local_queued_requests) = (it.slots, it.queued);
         }

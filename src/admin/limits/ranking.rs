@@ -83,13 +83,17 @@ pub(crate) async fn rank_most_used_limits(
     });
     survey.counters = counters;
     let scanned = scanner.run(node, move |limiter, now| {
-        survey.add_local_state(limiter, now);
+        let rank_without_denials = |used, limit| {
+            let (share, _, used) = order.rank(used, Some(limit), || 0);
+            (share, used)
+        };
+        let omitted = survey.add_top_local_state(limiter, max_rows, &rank_without_denials, now);
         let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order));
         let (live_usages, usages) = top_occupancies(limiter, &survey, now, (max_rows, order));
         entries.extend(usages);
         entries.sort_by_key(|entry| Reverse(entry.rank));
         entries.truncate(max_rows);
-        (survey, live_rows + live_usages, entries)
+        (survey, live_rows + live_usages + omitted, entries)
     });
     let (mut survey, live_keys, entries) = scanned.await;
     let answered = survey.responders.clone();

@@ -18,6 +18,7 @@ use weir_core::gossip::codec::{self, Body, Digest, DigestEntry, Frame};
 use weir_core::membership::{ClusterView, Member};
 use weir_core::replica::ReplicaId;
 
+use super::recent_questions::RecentQuestions;
 use crate::membership::task::LegacyReplicas;
 use crate::transport::socket::Sender;
 
@@ -71,6 +72,7 @@ pub(crate) struct ClientSyncDriver {
     surveys: HashMap<u64, Survey>,
     last_survey_id: u64,
     peer_queries: mpsc::Sender<PeerQuery>,
+    recent_questions: RecentQuestions<(SyncPeer, u64)>,
 }
 
 impl ClientSyncDriver {
@@ -88,6 +90,7 @@ impl ClientSyncDriver {
             surveys: HashMap::new(),
             last_survey_id: 0,
             peer_queries: queries,
+            recent_questions: RecentQuestions::new(2 * SURVEY_TIMEOUT),
         }
     }
 
@@ -117,12 +120,15 @@ impl ClientSyncDriver {
                     sent_at: now.wall,
                     body: Body::Digest(versions),
                 };
-                let question = SurveyQuery::default();
-                self.send_answer(&PeerQuery { question, peer, id }, codec::encode(&frame));
+                self.send_reply(peer, id, codec::encode(&frame));
             }
         } else if !message.is_reply {
-            if let Some(question) = SurveyQuery::decode(&bytes) {
-                let _ = self.peer_queries.try_send(PeerQuery { question, peer, id });
+            let enqueue = || {
+                let query = SurveyQuery::decode(&bytes).map(|question| PeerQuery { question, peer, id });
+                query.is_some_and(|query| self.peer_queries.try_send(query).is_ok())
+            };
+            if let Some(reply) = self.recent_questions.handle((peer, id), now.monotonic, enqueue) {
+                self.send_reply(peer, id, reply);
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
             && let Some(at) = survey.pending_peers.iter().position(|it| peer.is_replica(&it.0))
@@ -177,9 +183,15 @@ impl ClientSyncDriver {
     }
 
     pub(crate) fn send_answer(&mut self, query: &PeerQuery, bytes: Vec<u8>) {
+        self.recent_questions
+            .record_reply(&(query.peer, query.id), &bytes);
+        self.send_reply(query.peer, query.id, bytes);
+    }
+
+    fn send_reply(&mut self, peer: SyncPeer, id: u64, bytes: Vec<u8>) {
         self.client_sync.send_survey(SurveyMessage {
-            peer: query.peer,
-            id: query.id,
+            peer,
+            id,
             is_reply: true,
             bytes,
         });

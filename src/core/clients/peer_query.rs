@@ -1,7 +1,7 @@
 //! Queries for state that is not replicated, such as a node's denials and requests in flight.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -251,13 +251,16 @@ impl Clients<'_> {
     }
 
     fn busiest_keys(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyLoad> {
-        let wanted: HashSet<_> = query.keys.iter().copied().collect();
-        let loads = self.limiter.key_loads().into_iter().filter_map(|load| {
+        let indices: HashMap<_, _> = ids.iter().map(|(index, id)| (id, *index)).collect();
+        let resolve = |(id, key): &(u64, u128)| Some((*indices.get(id)?, KeyHash(*key)));
+        let wanted: BTreeSet<_> = query.keys.iter().filter_map(resolve).collect();
+        let top_count = usize::from(query.top_key_count.min(SurveyQuery::REPLY_ENTRIES_MAX));
+        let (candidates, _) =
+            self.limiter
+                .top_key_loads(wanted.clone(), top_count, &|used, _| (0, used), now);
+        let loads = candidates.into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;
-            let is_wanted = wanted.contains(&(rule, load.key.0));
-            if !is_wanted && query.top_key_count == 0 {
-                return None;
-            }
+            let is_wanted = wanted.contains(&(load.rule, load.key));
             let charge = Charge {
                 rule: load.rule,
                 key: load.key,
@@ -277,8 +280,7 @@ impl Clients<'_> {
         });
         let mut loads: Vec<_> = loads.collect();
         loads.sort_unstable_by_key(|(rank, _)| *rank);
-        let count =
-            (wanted.len() + usize::from(query.top_key_count)).min(SurveyQuery::REPLY_ENTRIES_MAX.into());
+        let count = (wanted.len() + top_count).min(SurveyQuery::REPLY_ENTRIES_MAX.into());
         let top_loads = loads.into_iter().take(count);
         top_loads.map(|(_, requests)| requests).collect()
     }

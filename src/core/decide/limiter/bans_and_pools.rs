@@ -31,20 +31,6 @@ pub struct Ban {
     pub until: UnixMillis,
 }
 
-/// The requests of one key under one rule on this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct KeyLoad {
-    /// The index of the rule.
-    pub rule: usize,
-    /// The key.
-    pub key: KeyHash,
-    /// Concurrency slots in use.
-    pub slots: u64,
-    /// Requests in the rule's queue.
-    pub queued: u64,
-}
-
 /// The bans that this node has issued since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -300,37 +286,5 @@ impl Limiter {
             issued: self.bans_issued.load(Relaxed),
             dropped: self.bans_dropped.load(Relaxed),
         }
-    }
-
-    /// Returns the keys that have recently used a bucket, a concurrency limit or a queue on this node, ordered by rule and
-    /// key. [`Limiter::peek`] has the state of each.
-    #[must_use]
-    pub fn key_loads(&self) -> Vec<KeyLoad> {
-        let table = self.table.load();
-        let mut indices = HashMap::new();
-        for (index, extra) in table.all_non_window_limits() {
-            indices.extend(extra.pools.iter().map(|pool| (pool.id, (index, false))));
-            indices.insert(extra.queue_head_rule_id(), (index, true));
-        }
-        let mut loads = Vec::new();
-        self.counters.pools().for_each(|pool, held, queued| {
-            if let Some(&(rule, is_head)) = indices.get(&pool.rule) {
-                loads.push(KeyLoad {
-                    rule,
-                    key: pool.key,
-                    slots: if is_head { 0 } else { held },
-                    queued: queued as u64 + if is_head { held } else { 0 },
-                });
-            }
-        });
-        loads.sort_unstable_by_key(|load| (load.rule, load.key));
-        loads.dedup_by(|next, merged| {
-            let is_same = (next.rule, next.key) == (merged.rule, merged.key);
-            if is_same {
-                (merged.slots, merged.queued) = (merged.slots + next.slots, merged.queued + next.queued);
-            }
-            is_same
-        });
-        loads
     }
 }

@@ -4,12 +4,14 @@
 //! - `waits`: the queries of requests that wait.
 //! - `usage`: costs that are known later, refunds and limits supplied by requests.
 //! - `bans_and_pools`: bans, buckets and concurrency limits outside of an admission.
+//! - `key_loads`: lists the keys that use buckets, concurrency limits and queues.
 //! - `configuration`: changes of the rules and of the sync mode.
 
 mod bans_and_pools;
 mod bucket_fast_path;
 mod check;
 mod configuration;
+mod key_loads;
 mod usage;
 mod waits;
 
@@ -31,7 +33,8 @@ use super::rules::window::CompiledWindow;
 use crate::clients::{DeniedKeys, KeyNames};
 use crate::counters::Counters;
 
-pub use self::bans_and_pools::{Ban, BanStats, KeyLoad};
+pub use self::bans_and_pools::{Ban, BanStats};
+pub use self::key_loads::KeyLoad;
 pub use self::usage::{Adjustment, KeyUsage};
 
 /// Decides requests against the rules, and counts what it admits.

@@ -260,13 +260,21 @@ impl Pools {
         Some(result)
     }
 
-    /// Calls `visit` for every pool, passing its key, its number of slots in use, and its number of queued requests.
-    pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
+    /// Calls `visit` for every pool. It runs under the lock of the pool's shard, so it must be quick.
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, &Pool)) {
         for shard in &self.shards {
             for (key, entry) in &lock(shard).pools {
-                visit(*key, entry.pool.slots_used(), entry.pool.queue_len());
+                visit(*key, &entry.pool);
             }
         }
+    }
+
+    /// Calls `read` on the pool of `key`, if it exists.
+    pub(crate) fn inspect<T>(&self, key: PoolKey, read: impl FnOnce(&Pool) -> T) -> Option<T> {
+        self.lock_shard(key)
+            .pools
+            .get(&key)
+            .map(|entry| read(&entry.pool))
     }
 
     /// Returns whether this node has just started and is still alone, so that unknown peers may own its levels.

@@ -363,6 +363,21 @@ impl Pool {
         }
     }
 
+    /// Returns the queued requests plus the used slots or missing tokens, without the tokens that peers took since this node
+    /// last read the level.
+    pub(crate) fn estimated_usage(&self, now: UnixMillis) -> u64 {
+        let used = if self.shape.is_bucket() {
+            let mut balance = self.balance;
+            balance.refill(self.shape, 0, now);
+            self.shape
+                .capacity
+                .saturating_sub(balance.available_tokens(self.shape))
+        } else {
+            self.slots_used()
+        };
+        used.saturating_add(self.queue_len() as u64)
+    }
+
     /// Returns the slots in use on this node, or the tokens that it has spent.
     #[cfg(test)]
     pub(crate) fn used_capacity(&self) -> i64 {
