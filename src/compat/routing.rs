@@ -80,7 +80,7 @@ released_struct! {
         pub idle_connections: usize,
         /// How long an idle connection stays in the pool. `None` uses the pool's default.
         pub idle_connection_timeout: Option<Duration>,
-        /// The maximum number of connections to one endpoint. It is divided among the workers, and each gets at least one.
+        /// The maximum number of connections from this node to one endpoint. With HTTP/2, each worker can always open one.
         pub connections_max: u32,
         /// The maximum number of requests per worker that wait for a connection.
         pub pending_max: u32,

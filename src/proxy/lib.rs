@@ -1,7 +1,7 @@
 //! The reverse proxy: listeners, TLS, routing, authentication and upstream connections.
 //!
 //! It accepts HTTP/1.1 and HTTP/2, asks the node layer for a decision, and forwards admitted requests with both bodies
-//! streamed. Each worker has one thread, and workers share no lock. A denied request never reaches an upstream, and buffers
+//! streamed. Each worker has one thread, with its own connections. A denied request never reaches an upstream, and buffers
 //! stay within the configured bounds.
 //!
 //! The path of a request, from the outside in (`exchange` has its steps in order):

@@ -340,7 +340,7 @@ impl Connection {
 /// Counts a request as in flight, from its headers to the end of its response.
 pub(super) struct RequestGuard {
     connection: Rc<Connection>,
-    /// Whether the request is one of the reserved number of requests that the worker admits even at critical memory pressure.
+    /// Whether the request is one of the reserved number of requests that the node admits even at critical memory pressure.
     uses_memory_reserve: bool,
     /// The request's concurrency slots, which are released when the exchange ends.
     pub(super) slots: Slots,
@@ -348,24 +348,25 @@ pub(super) struct RequestGuard {
 
 impl RequestGuard {
     pub(super) fn new(connection: &Rc<Connection>) -> Self {
-        let pressure = connection.worker.memory().pressure();
-        Self::begin(connection, pressure >= Pressure::Critical)
+        let worker = &connection.worker;
+        let is_critical = worker.memory().pressure() >= Pressure::Critical;
+        let uses_reserve = is_critical && worker.memory().try_enter_reserve();
+        worker.is_over_memory_reserve.set(is_critical && !uses_reserve);
+        Self::begin(connection, uses_reserve)
     }
 
-    /// Creates the guard of an established tunnel. A tunnel does not use the worker's reserve of requests for critical memory
+    /// Creates the guard of an established tunnel. A tunnel does not use the node's reserve of requests for critical memory
     /// pressure.
     pub(super) fn for_tunnel(connection: &Rc<Connection>) -> Self {
         Self::begin(connection, false)
     }
 
-    fn begin(connection: &Rc<Connection>, is_guaranteed: bool) -> Self {
-        let guaranteed = &connection.worker.memory_reserve_request_count;
-        guaranteed.set(guaranteed.get() + u64::from(is_guaranteed));
+    fn begin(connection: &Rc<Connection>, uses_memory_reserve: bool) -> Self {
         connection.requests_in_flight.update(|count| count + 1);
         connection.worker.metrics_shard().requests_in_flight.add(1);
         Self {
             connection: Rc::clone(connection),
-            uses_memory_reserve: is_guaranteed,
+            uses_memory_reserve,
             slots: Slots::default(),
         }
     }
@@ -379,8 +380,9 @@ impl RequestGuard {
 impl Drop for RequestGuard {
     fn drop(&mut self) {
         let connection = &self.connection;
-        let guaranteed = &connection.worker.memory_reserve_request_count;
-        guaranteed.set(guaranteed.get() - u64::from(self.uses_memory_reserve));
+        if self.uses_memory_reserve {
+            connection.worker.memory().leave_reserve();
+        }
         connection.requests_in_flight.update(|count| count - 1);
         let now = connection.worker.tick_clock.now();
         connection.activity.end_request(&connection.io_state, now);

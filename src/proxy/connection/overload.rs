@@ -1,4 +1,4 @@
-//! Samples the node's memory for one worker, and closes connections when usage keeps growing beyond the budget.
+//! Samples the node's memory, and closes connections when usage keeps growing beyond the budget.
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
@@ -14,21 +14,16 @@ use crate::runtime::memory_budget::Pressure;
 const BUSY_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of I/O steps between two reads of the clock. Each step buffers about 64 KiB at most.
 const IO_STEPS_PER_CLOCK_READ: u32 = 32;
-/// The sampling interval of a worker with little I/O.
+/// The sampling interval of a node with little I/O.
 const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// Each round of load shedding frees the excess memory plus a margin of `budget / SHED_MARGIN_DIVISOR`.
-const SHED_MARGIN_DIVISOR: u64 = 20;
-/// Memory usage must grow by `budget / SHED_AGAIN_GROWTH_DIVISOR` before another round of load shedding starts. The allocator
-/// reuses freed memory instead of returning it at once, so constant usage means that the last round was enough.
-const SHED_AGAIN_GROWTH_DIVISOR: u64 = 100;
+/// The minimum time between two samples of a node, however many of its workers are busy.
+const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// The state of one worker's memory sampling.
 #[derive(Default)]
 pub(crate) struct MemorySampler {
     io_step_count: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
-    /// The memory usage at which the next round of shedding starts.
-    shed_threshold_bytes: Cell<u64>,
 }
 
 impl MemorySampler {
@@ -48,27 +43,67 @@ impl MemorySampler {
     #[cold]
     fn sample(&self, worker: &Worker) {
         let memory = worker.memory();
-        let (used, budget) = (memory.sample_used_bytes(), memory.bytes_max());
-        let grown = used.saturating_add(budget / SHED_AGAIN_GROWTH_DIVISOR);
-        if used >= self.shed_threshold_bytes.get().max(budget) {
-            self.shed_threshold_bytes.set(grown);
-            let workers = worker.config().shared.config().proxy.workers.max(1) as u64;
-            shed_connections(worker, (used - budget + budget / SHED_MARGIN_DIVISOR) / workers);
-        } else {
-            self.shed_threshold_bytes.update(|bytes| bytes.min(grown));
+        let now = Instant::now();
+        if let Ok(mut sampled_at) = memory.sampled_at.try_lock()
+            && sampled_at.is_none_or(|at| now >= at + SAMPLE_INTERVAL_MIN)
+        {
+            *sampled_at = Some(now);
+            let used = memory.sample_used_bytes();
+            memory
+                .shedding
+                .send_if_modified(|shedding| shedding.record_sample(used, memory.bytes_max()));
+        }
+        if memory.pressure() == Pressure::Exhausted {
+            take_part_in_shedding(worker);
         }
         self.sampled_at.set(Some(Instant::now()));
     }
 }
 
-/// Samples the memory usage for the life of `worker`, and sleeps while it has no connections.
+/// Samples the memory usage and sheds load for the life of `worker`.
 pub(crate) async fn watch_memory(worker: Rc<Worker>) {
-    loop {
-        if worker.memory().pressure() == Pressure::Normal {
-            worker.wait_for_connection().await;
+    let mut changes = worker.memory().shedding.subscribe();
+    let shedding = async {
+        while changes.changed().await.is_ok() {
+            take_part_in_shedding(&worker);
         }
-        tokio::time::sleep(IDLE_SAMPLE_INTERVAL).await;
-        worker.memory_sampler.sample(&worker);
+    };
+    tokio::join!(sample_on_timer(&worker), shedding);
+}
+
+/// Samples while `worker` has connections or memory is short, unless another worker does.
+async fn sample_on_timer(worker: &Worker) {
+    loop {
+        worker.wait_for_connection().await;
+        let _role = worker.memory().timer_role.lock().await;
+        loop {
+            tokio::time::sleep(IDLE_SAMPLE_INTERVAL).await;
+            worker.memory_sampler.sample(worker);
+            if !worker.has_connections() && worker.memory().pressure() == Pressure::Normal {
+                break;
+            }
+        }
+    }
+}
+
+/// Reports the connections of `worker` to the current round of load shedding, and frees its part of the excess.
+fn take_part_in_shedding(worker: &Worker) {
+    let workers = worker.config().shared.config().proxy.workers;
+    let sizes = || {
+        worker
+            .connections()
+            .iter()
+            .map(|it| it.reclaimable_bytes())
+            .collect()
+    };
+    let mut quota = None;
+    worker.memory().shedding.send_if_modified(|shedding| {
+        let has_new_quotas = shedding.report(worker.index(), workers, sizes);
+        quota = shedding.take_quota(worker.index());
+        has_new_quotas
+    });
+    if let Some(bytes) = quota {
+        shed_connections(worker, bytes);
     }
 }
 

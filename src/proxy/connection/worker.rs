@@ -26,15 +26,11 @@ use crate::protocol::headers::correlation_id::CorrelationIdGenerator;
 use crate::protocol::headers::date::DateCache;
 use crate::protocol::headers::forwarded::ClientPeer;
 use crate::route::{SplitBalancer, WeightedSplit};
-use crate::runtime::memory_budget::{MemoryBudget, Pressure};
+use crate::runtime::memory_budget::{MemoryBudget, Pressure, RESERVE_REQUESTS_MAX};
 use crate::runtime::ticks::TickClock;
 use crate::state::connection_limit::ClientConnectionLimit;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
 use crate::telemetry::metrics::{ProxyMetrics, WorkerCounters};
-
-/// The number of concurrent requests that a worker admits at any memory pressure. This reserve keeps a node serving when
-/// something other than traffic has used up its memory.
-const MEMORY_RESERVE_REQUESTS_MAX: u64 = 32;
 
 /// The state that the connections of one worker thread share.
 pub(crate) struct Worker {
@@ -53,8 +49,8 @@ pub(crate) struct Worker {
     drained_notify: Notify,
     accept_notify: Notify,
     pub(crate) memory_sampler: MemorySampler,
-    /// The number of requests in flight that began at critical memory pressure, excluding tunnels.
-    pub(crate) memory_reserve_request_count: Cell<u64>,
+    /// Whether the newest request began at critical memory pressure, and found the node's reserve used up.
+    pub(super) is_over_memory_reserve: Cell<bool>,
     rng: RefCell<SmallRng>,
     request_ids: CorrelationIdGenerator,
     date_cache: DateCache,
@@ -81,7 +77,7 @@ impl Worker {
             drained_notify: Notify::new(),
             accept_notify: Notify::new(),
             memory_sampler: MemorySampler::default(),
-            memory_reserve_request_count: Cell::new(0),
+            is_over_memory_reserve: Cell::new(false),
             rng: RefCell::new(SmallRng::from_os_rng()),
             request_ids: CorrelationIdGenerator::default(),
             date_cache: DateCache::default(),
@@ -123,6 +119,10 @@ impl Worker {
         self.connections.borrow().values().cloned().collect()
     }
 
+    pub(crate) fn has_connections(&self) -> bool {
+        !self.connections.borrow().is_empty()
+    }
+
     /// Waits until at least one connection is open.
     pub(crate) async fn wait_for_connection(&self) {
         if self.connections.borrow().is_empty() {
@@ -141,13 +141,17 @@ impl Worker {
 
     /// Returns whether the newest request in flight must be rejected to stay within the memory budget.
     ///
-    /// At critical memory pressure, a worker still admits a small reserve of requests. Tunnels and requests that began earlier,
+    /// At critical memory pressure, a node still admits a small reserve of requests. Tunnels and requests that began earlier,
     /// such as event streams, do not use up that reserve, because they may stay open for hours. They do count when the new
     /// request asks for a tunnel, because nothing else bounds the number of tunnels.
     pub(crate) fn is_overloaded(&self, wants_tunnel: impl FnOnce() -> bool) -> bool {
+        self.is_over_memory_reserve.get() || self.rejects_tunnels() && wants_tunnel()
+    }
+
+    /// Returns whether a new tunnel must be rejected to stay within the memory budget.
+    pub(crate) fn rejects_tunnels(&self) -> bool {
         self.memory().pressure() >= Pressure::Critical
-            && self.metrics_shard().requests_in_flight.get() > MEMORY_RESERVE_REQUESTS_MAX
-            && (self.memory_reserve_request_count.get() > MEMORY_RESERVE_REQUESTS_MAX || wants_tunnel())
+            && self.metrics.sum(|shard| &shard.requests_in_flight) > RESERVE_REQUESTS_MAX
     }
 
     /// Sends `signal` to every connection that was accepted on `listener`.

@@ -129,7 +129,7 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
         count(AccessOutcome::Denied);
         return Err(io::ErrorKind::PermissionDenied.into());
     };
-    if connection.worker().is_overloaded(|| true) {
+    if connection.worker().rejects_tunnels() {
         count(AccessOutcome::Failed);
         return Err(io::ErrorKind::OutOfMemory.into());
     }

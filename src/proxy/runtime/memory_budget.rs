@@ -3,12 +3,20 @@
 //! The request path only loads the level. `connection::overload` samples it and closes connections.
 
 use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64};
+use std::time::Instant;
 
+use tokio::sync::watch;
 use weir_core::KeyHash;
 use weir_node::memory::usage::{MemoryUsageReader, default_budget_bytes};
 
+use super::shedding::Shedding;
+
+/// The number of concurrent requests that a node admits at any memory pressure. This reserve keeps it serving when something
+/// other than traffic has used up its memory.
+pub(crate) const RESERVE_REQUESTS_MAX: u64 = 32;
 /// Percentages of the budget at which each level above `Normal` starts.
 const PRESSURE_THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
 /// The hysteresis of the pressure level, in percent of the budget. A level ends only when usage falls this far below its
@@ -51,6 +59,13 @@ pub(crate) struct MemoryBudget {
     default_bytes_max: u64,
     bytes_max: AtomicU64,
     pressure: AtomicU8,
+    /// The time of the last sample. A worker holds the lock while it samples.
+    pub(crate) sampled_at: Mutex<Option<Instant>>,
+    /// Held by the one worker that samples on a timer.
+    pub(crate) timer_role: tokio::sync::Mutex<()>,
+    pub(crate) shedding: watch::Sender<Shedding>,
+    /// The number of requests in flight that were admitted at critical pressure, excluding tunnels.
+    reserve_request_count: AtomicU64,
     buffered_upload_bytes: AtomicU64,
     waiting_body_bytes: AtomicU64,
     /// The part of `waiting_body_bytes` that connections have read ahead for queued requests. It counts like one client.
@@ -62,6 +77,8 @@ pub(crate) struct MemoryBudget {
     /// simulation.
     #[cfg(test)]
     pub(crate) simulated_used_bytes: AtomicU64,
+    #[cfg(test)]
+    pub(crate) sample_count: AtomicU64,
 }
 
 impl Pressure {
@@ -91,6 +108,10 @@ impl MemoryBudget {
             default_bytes_max,
             bytes_max: AtomicU64::new(default_bytes_max),
             pressure: AtomicU8::new(Pressure::Normal as u8),
+            sampled_at: Mutex::default(),
+            timer_role: tokio::sync::Mutex::default(),
+            shedding: watch::Sender::default(),
+            reserve_request_count: AtomicU64::new(0),
             buffered_upload_bytes: AtomicU64::new(0),
             waiting_body_bytes: AtomicU64::new(0),
             queued_body_bytes: AtomicU64::new(0),
@@ -98,6 +119,8 @@ impl MemoryBudget {
             client_hasher: RandomState::new(),
             #[cfg(test)]
             simulated_used_bytes: AtomicU64::new(0),
+            #[cfg(test)]
+            sample_count: AtomicU64::new(0),
         }
     }
 
@@ -127,6 +150,8 @@ impl MemoryBudget {
 
     /// Updates the level, and returns the memory in use.
     pub(crate) fn sample_used_bytes(&self) -> u64 {
+        #[cfg(test)]
+        self.sample_count.fetch_add(1, Relaxed);
         let (used_bytes, budget_bytes) = (self.used_bytes(), self.bytes_max());
         let pressure = self.pressure().level_for_usage(used_bytes, budget_bytes);
         let before = Pressure::from_index(self.pressure.swap(pressure as u8, Relaxed));
@@ -146,6 +171,18 @@ impl MemoryBudget {
             _ => {}
         }
         used_bytes
+    }
+
+    /// Counts a request toward the reserve for critical pressure. Returns false if the reserve is used up.
+    pub(crate) fn try_enter_reserve(&self) -> bool {
+        let increment = |count| (count < RESERVE_REQUESTS_MAX).then_some(count + 1);
+        self.reserve_request_count
+            .fetch_update(Relaxed, Relaxed, increment)
+            .is_ok()
+    }
+
+    pub(crate) fn leave_reserve(&self) {
+        self.reserve_request_count.fetch_sub(1, Relaxed);
     }
 
     /// Whether HTTP/2 clients may get upload windows beyond the initial size.

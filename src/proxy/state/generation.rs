@@ -154,11 +154,10 @@ impl WorkerConfig {
         let generation = active.generation();
         let current = active.current();
         let shared = current.shared.clone();
-        let workers = shared.config().proxy.workers;
         let known: HashMap<_, _> = known.iter().map(|it| (Arc::as_ptr(it.state()), it)).collect();
         let upstreams = shared.upstreams.states().iter().map(|state| {
             let kept = known.get(&Arc::as_ptr(state)).copied();
-            let new = || Rc::new(WorkerUpstream::new(state, (index, workers), ticks));
+            let new = || Rc::new(WorkerUpstream::new(state, index, ticks));
             kept.cloned().unwrap_or_else(new)
         });
         let options = ListenerOptions::from_config(shared.config(), &current.tls_watcher);

@@ -61,7 +61,7 @@ static FORWARD_AUTH_TIMEOUT: Setting<Duration> = key("forward_auth_timeout", Bet
     .into_typed_setting();
 
 static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000_000))
-    .doc("Maximum client connections; more wait in the listen backlog.")
+    .doc("Maximum client connections. [At the limit](http.md#connection-limit), idle ones are closed, or new ones wait.")
     // At two sockets per connection, this stays within the common limits of 20,000 to 65,536 open files.
     .default("10000")
     .flag("--connections-max", "N")

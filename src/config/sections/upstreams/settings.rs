@@ -55,7 +55,7 @@ pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
         .into_typed_setting();
 
 pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer(1, 1_000_000))
-    .doc("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
+    .doc("Circuit breaker: maximum connections of this node per endpoint. With HTTP/2, each worker can always open one.")
     // Envoy's default. It bounds the number of sockets, and is more than one server handles concurrently.
     .default("1024")
     .into_typed_setting();

@@ -615,7 +615,7 @@ impl ProxyMetrics {
     }
 
     /// Sums one counter over all workers.
-    fn sum(&self, count: impl Fn(&WorkerCounters) -> &Count) -> u64 {
+    pub(crate) fn sum(&self, count: impl Fn(&WorkerCounters) -> &Count) -> u64 {
         self.shards.iter().map(|shard| count(shard).get()).sum()
     }
 }

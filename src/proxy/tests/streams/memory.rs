@@ -5,8 +5,13 @@ use crate::runtime::memory_budget::Pressure;
 
 const BUDGET_BYTES: u64 = 16 << 20;
 
-fn start_memory_limited_gateway(upstream: &MockUpstream, more: &str) -> Gateway {
-    let gateway = start_gateway(upstream, &format!("  memory_bytes_max: {BUDGET_BYTES}\n"), more);
+fn start_memory_limited_gateway(workers: usize, upstream: &MockUpstream, more: &str) -> Gateway {
+    let gateway = start_gateway_with_workers(
+        workers,
+        upstream,
+        &format!("  memory_bytes_max: {BUDGET_BYTES}\n"),
+        more,
+    );
     gateway
         .shared
         .metrics()
@@ -129,7 +134,7 @@ async fn one_connection_buffers_at_most_8_mib() {
 #[tokio::test]
 async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_short() {
     let upstream = start_upload_stalling_upstream().await;
-    let gateway = start_memory_limited_gateway(&upstream, "protocol: h2");
+    let gateway = start_memory_limited_gateway(1, &upstream, "protocol: h2");
     let memory = gateway.shared.metrics().memory();
     with_timeout(async {
         let mut clients = Vec::new();
@@ -171,24 +176,26 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
         }
     })
     .await;
-    let gateway = start_memory_limited_gateway(&upstream, "");
-    with_timeout(async {
-        let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
-        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
-        // A few requests are served at any pressure.
-        for _ in 0..32 {
-            open.push(send_get(&client, "/open").await.unwrap());
-        }
-        assert!(open.iter().all(|response| response.status() == 200));
-        assert_eq!(send_get(&client, "/").await.unwrap().status(), 503);
-        let rejected = gateway.send_request(GET).await;
-        assert_eq!(rejected.status(), 503);
-        assert_eq!(rejected.body_json()["message"], "the gateway is overloaded");
-        assert_eq!(gateway.shared.metrics().worker_shard(0).requests_shed.get(), 2);
-        simulate_memory_usage(&gateway, 75, Pressure::High).await;
-        assert_eq!(gateway.send_request(GET).await.status(), 200);
-    })
-    .await;
+    for workers in WORKER_COUNTS {
+        let gateway = start_memory_limited_gateway(workers, &upstream, "");
+        with_timeout(async {
+            let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
+            simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
+            // A few requests are served at any pressure.
+            for _ in 0..32 {
+                open.push(send_get(&client, "/open").await.unwrap());
+            }
+            assert!(open.iter().all(|response| response.status() == 200));
+            assert_eq!(send_get(&client, "/").await.unwrap().status(), 503);
+            let rejected = gateway.send_request(GET).await;
+            assert_eq!(rejected.status(), 503);
+            assert_eq!(rejected.body_json()["message"], "the gateway is overloaded");
+            assert_eq!(gateway.shared.metrics().sum(|shard| &shard.requests_shed), 2);
+            simulate_memory_usage(&gateway, 75, Pressure::High).await;
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -210,61 +217,81 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
         }
     })
     .await;
-    let gateway = start_memory_limited_gateway(&upstream, "");
-    let handshake = format!("GET / HTTP/1.1\r\nHost: a\r\n{UPGRADE}");
-    with_timeout(async {
-        let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
-        let mut tunnels = Vec::new();
-        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
-        for _ in 0..32 {
-            let mut tunnel = gateway.connect().await;
-            tunnel.send(&handshake).await;
-            assert_eq!(tunnel.read_head().await.unwrap().status(), 101);
-            tunnels.push(tunnel);
-            eventually("only the tunnels are in flight", async || {
-                gateway.shared.metrics().worker_shard(0).requests_in_flight.get() == tunnels.len() as u64
-            })
-            .await;
-        }
-        // The number of tunnels stays bounded.
-        assert_eq!(gateway.send_request(&handshake).await.status(), 503);
-        assert_eq!(gateway.send_request(GET).await.status(), 200);
-        simulate_memory_usage(&gateway, 1, Pressure::Normal).await;
-        for _ in 0..40 {
-            open.push(send_get(&client, "/open").await.unwrap());
-        }
-        assert!(open.iter().all(|response| response.status() == 200));
-        simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
-        assert_eq!(gateway.send_request(GET).await.status(), 200);
-    })
-    .await;
+    for workers in WORKER_COUNTS {
+        let gateway = start_memory_limited_gateway(workers, &upstream, "");
+        let handshake = format!("GET / HTTP/1.1\r\nHost: a\r\n{UPGRADE}");
+        with_timeout(async {
+            let (client, mut open) = (connect_h2_client(&gateway, 65_535).await, Vec::new());
+            let mut tunnels = Vec::new();
+            simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
+            for _ in 0..32 {
+                let mut tunnel = gateway.connect().await;
+                tunnel.send(&handshake).await;
+                assert_eq!(tunnel.read_head().await.unwrap().status(), 101);
+                tunnels.push(tunnel);
+                eventually("only the tunnels are in flight", async || {
+                    gateway.shared.metrics().sum(|shard| &shard.requests_in_flight) == tunnels.len() as u64
+                })
+                .await;
+            }
+            // The number of tunnels stays bounded.
+            assert_eq!(gateway.send_request(&handshake).await.status(), 503);
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
+            simulate_memory_usage(&gateway, 1, Pressure::Normal).await;
+            for _ in 0..40 {
+                open.push(send_get(&client, "/open").await.unwrap());
+            }
+            assert!(open.iter().all(|response| response.status() == 200));
+            simulate_memory_usage(&gateway, 90, Pressure::Critical).await;
+            assert_eq!(gateway.send_request(GET).await.status(), 200);
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
 async fn beyond_the_budget_the_largest_buffers_are_closed_first_and_waiting_requests_stay() {
     let upstream = start_upload_stalling_upstream().await;
-    let gateway = start_memory_limited_gateway(&upstream, "protocol: h2");
-    let closed = || gateway.shared.metrics().worker_shard(0).connections_shed.get();
-    with_timeout(async {
-        let mut waiting = connect_raw_http2_client(&gateway, 65_535).await;
-        waiting.write(&request_headers_frame("POST", 1, "/read")).await;
-        let mut partial = gateway.connect().await;
-        partial.send("GET / HTTP/1.1\r\nHost: ").await;
-        let mut large = connect_raw_http2_client(&gateway, 65_535).await;
-        stall_uploads(&mut large, 10).await;
-        large.ping_and_count_credit().await;
-        simulate_memory_usage(&gateway, 101, Pressure::Exhausted).await;
-        while large.read_frame().await.is_some() {}
-        assert_eq!(closed(), 1);
-        // Usage keeps growing.
-        simulate_memory_usage(&gateway, 110, Pressure::Exhausted).await;
-        assert!(partial.is_at_eof().await);
-        waiting.write(&encode_frame(DATA, END_STREAM, 1, b"x")).await;
-        assert_eq!(
-            waiting.expect_frame(HEADERS, 1).await.payload[..1],
-            *HPACK_STATUS_200
-        );
-        assert_eq!(closed(), 2);
-    })
-    .await;
+    for workers in WORKER_COUNTS {
+        let gateway = start_memory_limited_gateway(workers, &upstream, "protocol: h2");
+        let closed = || gateway.shared.metrics().sum(|shard| &shard.connections_shed);
+        with_timeout(async {
+            let mut waiting = connect_raw_http2_client(&gateway, 65_535).await;
+            waiting.write(&request_headers_frame("POST", 1, "/read")).await;
+            let mut partial = gateway.connect().await;
+            partial.send("GET / HTTP/1.1\r\nHost: ").await;
+            let mut large = connect_raw_http2_client(&gateway, 65_535).await;
+            stall_uploads(&mut large, 10).await;
+            large.ping_and_count_credit().await;
+            simulate_memory_usage(&gateway, 101, Pressure::Exhausted).await;
+            while large.read_frame().await.is_some() {}
+            assert_eq!(closed(), 1);
+            // Usage keeps growing.
+            simulate_memory_usage(&gateway, 110, Pressure::Exhausted).await;
+            assert!(partial.is_at_eof().await);
+            waiting.write(&encode_frame(DATA, END_STREAM, 1, b"x")).await;
+            assert_eq!(
+                waiting.expect_frame(HEADERS, 1).await.payload[..1],
+                *HPACK_STATUS_200
+            );
+            assert_eq!(closed(), 2);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "a slow machine only lowers the rate")]
+async fn idle_workers_together_sample_at_most_ten_times_a_second() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_memory_limited_gateway(32, &upstream, "");
+    let samples = || gateway.shared.metrics().memory().sample_count.load(SeqCst);
+    // The sampling moves to another worker when the first one has no connections left.
+    let first = gateway.connect().await;
+    eventually("the node samples", async || samples() > 0).await;
+    let _clients = send_from_new_clients(&gateway, 40, "").await;
+    drop(first);
+    let (started, before) = (std::time::Instant::now(), samples());
+    eventually("the node keeps sampling", async || samples() >= before + 6).await;
+    assert!(started.elapsed() >= Duration::from_millis(400));
 }

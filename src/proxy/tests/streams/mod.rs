@@ -6,6 +6,7 @@ mod isolation;
 mod memory;
 mod pools;
 mod queued;
+mod upstream_limit;
 
 use bytes::Bytes;
 use h2::RecvStream;
@@ -32,17 +33,46 @@ const END_HEADERS: u8 = 4;
 const HPACK_STATUS_200: &[u8] = &[0x88];
 const CANCEL_ERROR_CODE: &[u8] = &[0, 0, 0, 8];
 
+/// The numbers of workers with which the limits of a node must be the same.
+const WORKER_COUNTS: [usize; 2] = [1, 32];
+
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 const CHUNKED: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 
 /// A gateway with default settings, except for `proxy` (indented lines) and `more` keys of the upstream.
 fn start_gateway(upstream: &MockUpstream, proxy: &str, more: &str) -> Gateway {
+    start_gateway_with_workers(1, upstream, proxy, more)
+}
+
+fn start_gateway_with_workers(workers: usize, upstream: &MockUpstream, proxy: &str, more: &str) -> Gateway {
     let address = upstream.address;
     // On a loaded machine, requests may wait longer than the default for a new connection.
     let more = format!("pending_timeout: 15s, {more}");
     let yaml = format!("proxy:\n{proxy}upstreams: [{{name: up, targets: ['http://{address}'], {more}}}]\n");
-    Gateway::start_with_defaults(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+    start_workers(workers, &yaml)
+}
+
+fn start_workers(workers: usize, yaml: &str) -> Gateway {
+    let yaml = add_default_settings(yaml).replacen("workers: 1", &format!("workers: {workers}"), 1);
+    Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+}
+
+/// Sends `request` on each of `count` new connections, which the kernel spreads over the workers.
+async fn send_from_new_clients(gateway: &Gateway, count: usize, request: &str) -> Vec<RawConnection> {
+    let mut clients = Vec::new();
+    for _ in 0..count {
+        let mut client = gateway.connect().await;
+        client.send(request).await;
+        clients.push(client);
+    }
+    clients
+}
+
+async fn expect_ok_responses(clients: &mut [RawConnection]) {
+    for client in clients {
+        assert_eq!(client.read_message().await.status(), 200);
+    }
 }
 
 struct Frame {

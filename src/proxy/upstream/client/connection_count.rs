@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use tokio::sync::OwnedSemaphorePermit;
+
 use super::pending_queue::PendingQueue;
 
 /// A guard that counts one connection as open until it is dropped.
@@ -10,14 +12,25 @@ pub(crate) struct ConnectionCountGuard {
     count: Rc<Cell<usize>>,
     /// The requests that wait for a connection.
     pub(super) queue: Rc<PendingQueue>,
+    /// `None` for a worker's first HTTP/2 connection, if it exceeds the endpoint's limit.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl ConnectionCountGuard {
     /// Adds a connection to `count`.
-    pub(crate) fn new(count: &Rc<Cell<usize>>, queue: &Rc<PendingQueue>) -> Self {
+    pub(crate) fn new(
+        count: &Rc<Cell<usize>>,
+        queue: &Rc<PendingQueue>,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Self {
         count.set(count.get() + 1);
         let (count, queue) = (Rc::clone(count), Rc::clone(queue));
-        Self { count, queue }
+        Self { count, queue, permit }
+    }
+
+    /// Whether the connection counts toward the endpoint's limit.
+    pub(crate) fn has_permit(&self) -> bool {
+        self.permit.is_some()
     }
 }
 

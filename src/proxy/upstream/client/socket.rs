@@ -5,10 +5,12 @@
 //! sent again whatever its method (RFC 9110 §9.2.2).
 
 use std::io;
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, ReadBuf};
+use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 use crate::transport::socket::Socket;
@@ -71,6 +73,25 @@ write_through!(impl[] for UpstreamSocket, to socket, telling record_write);
 pub(crate) type UpstreamStream = MaybeTlsStream<TlsStream<UpstreamSocket>, UpstreamSocket>;
 
 impl UpstreamStream {
+    /// Whether the server has closed this idle connection, or has sent unsolicited data.
+    pub(crate) fn is_unusable(&mut self) -> bool {
+        let mut cx = Context::from_waker(Waker::noop());
+        Pin::new(self)
+            .poll_read(&mut cx, &mut ReadBuf::new(&mut [0]))
+            .is_ready()
+    }
+
+    /// Moves the socket from another worker's runtime to that of this thread.
+    ///
+    /// # Errors
+    /// The process is out of file descriptors or memory.
+    pub(crate) fn move_to_current_runtime(&mut self) -> io::Result<()> {
+        // TLS only lends its socket, so it is replaced by a duplicate.
+        let Socket(socket) = &mut self.socket_mut().socket;
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
+    }
+
     pub(crate) fn socket_mut(&mut self) -> &mut UpstreamSocket {
         match self {
             Self::Plain(wire) => wire,
@@ -82,7 +103,7 @@ impl UpstreamStream {
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::net::TcpListener;
 
     use super::*;
 

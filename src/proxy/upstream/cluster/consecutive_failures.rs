@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 const REPORTED_FAILURES_MIN: u64 = 3;
 /// The time after the last failure at which the upstream's state becomes unknown.
 const FAILURE_REPORT_TTL: Duration = Duration::from_secs(60);
+/// The minimum interval between the failure logs of one upstream. The access log has every failure.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The consecutive failures of one upstream, across all workers.
 #[derive(Default)]
@@ -18,6 +20,7 @@ pub(crate) struct FailureStreak {
     /// The time of the latest failure, and the reason to report. The reason is fixed early in the streak, so that the report
     /// stays stable.
     last_failure: Mutex<Option<(Instant, String)>>,
+    logged_at: Mutex<Option<Instant>>,
 }
 
 impl FailureStreak {
@@ -36,6 +39,16 @@ impl FailureStreak {
         }
     }
 
+    /// Returns whether a failure at `now` should be logged, and if so, assumes that it is.
+    pub(crate) fn claim_log_line(&self, now: Instant) -> bool {
+        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = logged_at.is_none_or(|at| now >= at + FAILURE_LOG_INTERVAL);
+        if is_due {
+            *logged_at = Some(now);
+        }
+        is_due
+    }
+
     /// Returns the reason for the failures, if there have been enough recent ones in a row.
     pub(crate) fn reportable_reason(&self, now: Instant) -> Option<String> {
         if self.failure_count.load(Relaxed) < REPORTED_FAILURES_MIN {
@@ -50,6 +63,15 @@ impl FailureStreak {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "any instant serves")]
+    fn failures_are_logged_once_a_minute() {
+        let (streak, start) = (FailureStreak::default(), Instant::now());
+        let logged =
+            [0, 59, 60, 61].map(|seconds| streak.claim_log_line(start + Duration::from_secs(seconds)));
+        assert_eq!(logged, [true, false, true, false]);
+    }
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any instant serves")]

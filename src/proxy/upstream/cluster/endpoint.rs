@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use weir_config::Target;
 
+use crate::upstream::client::connection_limit::ConnectionLimit;
 use crate::upstream::discovery::address::EndpointAddress;
 
 /// One address of a target. Its counters cover all workers.
@@ -22,12 +23,18 @@ pub(crate) struct Endpoint {
     pub(crate) resolved_address: EndpointAddress,
     /// The requests in flight; counted only if load balancing depends on them.
     pub(crate) requests_in_flight: AtomicU32,
+    pub(crate) connection_limit: ConnectionLimit,
     /// The number of consecutive failed requests.
     consecutive_failures: AtomicU32,
 }
 
 impl Endpoint {
-    pub(crate) fn new(target: usize, config: &Target, resolved: EndpointAddress) -> Self {
+    pub(crate) fn new(
+        target: usize,
+        config: &Target,
+        resolved: EndpointAddress,
+        connections_max: u32,
+    ) -> Self {
         let address = resolved.socket;
         let name = match &config.service {
             Some(socket) if config.unix_path().is_some() => socket.clone(),
@@ -44,6 +51,7 @@ impl Endpoint {
             weight: config.weight * resolved.weight,
             resolved_address: resolved,
             requests_in_flight: AtomicU32::new(0),
+            connection_limit: ConnectionLimit::new(connections_max),
             consecutive_failures: AtomicU32::new(0),
         }
     }

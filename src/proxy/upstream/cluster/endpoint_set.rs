@@ -56,7 +56,7 @@ impl EndpointSet {
             if let Some(ip) = placeholder.or_else(|| target.host.parse().ok()) {
                 endpoints.is_lookup_done_by_target[index] = true;
                 let address = SocketAddr::new(ip, target.port);
-                let endpoint = Endpoint::new(index, target, address.into());
+                let endpoint = Endpoint::new(index, target, address.into(), config.connections_max);
                 endpoints.members.push(EndpointEntry::new(endpoint, None));
             }
         }
@@ -93,7 +93,8 @@ impl EndpointSet {
         let previous = self.members.drain(first..end);
         let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved_address, it)).collect();
         let member = |address: EndpointAddress| {
-            let new = || EndpointEntry::new(Endpoint::new(target, config, address), slow_start_at);
+            let endpoint = || Endpoint::new(target, config, address, self.config.connections_max);
+            let new = || EndpointEntry::new(endpoint(), slow_start_at);
             previous.remove(&address).unwrap_or_else(new)
         };
         let members: Vec<EndpointEntry> = addresses.into_iter().map(member).collect();

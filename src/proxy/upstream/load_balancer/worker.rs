@@ -26,25 +26,20 @@ use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect_socket;
 use crate::upstream::pool::endpoint_pool::{Checkout, EndpointPool};
+use crate::upstream::pool::permit_wait::{PermitWait, RECHECK_INTERVAL};
 use crate::upstream::timeouts::Timeouts;
 
 /// One worker's load balancer and connection pools for one upstream.
 pub(crate) struct WorkerUpstream {
     pub(crate) state: Arc<UpstreamState>,
     worker_index: usize,
-    worker_count: usize,
     tick_clock: Rc<TickClock>,
     queue: Rc<PendingQueue>,
     view: RefCell<EndpointView>,
     rng: RefCell<SmallRng>,
     /// The number of mirrored requests in flight to the upstream.
     pub(crate) mirrors_in_flight: Cell<u32>,
-    /// The time at which a request failure was last logged.
-    failure_logged_at: Cell<Option<Instant>>,
 }
-
-/// The minimum interval between one worker's failure logs for one upstream. The access log has every failure.
-const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The maximum number of connection attempts for one TLS passthrough connection. Attempts that are rejected at once do not
 /// count.
@@ -80,14 +75,29 @@ pub(crate) struct ConnectionRequest<'t> {
     pub(crate) required_version: Option<HttpVersion>,
 }
 
+impl EndpointView {
+    /// Returns the pools that [`WorkerUpstream::choose_pool`] accepts once they have capacity, rotated by `offset`.
+    fn eligible_pools(
+        &self,
+        tried: &TriedEndpoints,
+        offset: usize,
+    ) -> impl Iterator<Item = &Rc<EndpointPool>> {
+        let count = self.pools.len();
+        let is_new = move |index: usize| !tried.contains(&self.pools[index]);
+        let must_be_new = tried.has_unreachable() && (0..count).any(is_new);
+        let allows_fallback = must_be_new && !self.usable_indices.iter().copied().any(is_new);
+        (0..count)
+            .map(move |index| (offset % count + index) % count)
+            .filter(move |&index| {
+                (allows_fallback || self.weights[index] > 0) && (!must_be_new || is_new(index))
+            })
+            .map(|index| &self.pools[index])
+    }
+}
+
 impl WorkerUpstream {
-    /// Creates the load balancer for the worker with index `worker`, out of `workers` in total. Each worker starts its round
-    /// robin at a different endpoint.
-    pub(crate) fn new(
-        state: &Arc<UpstreamState>,
-        (worker, workers): (usize, usize),
-        ticks: &Rc<TickClock>,
-    ) -> Self {
+    /// Creates the load balancer for the worker with index `worker`. Each worker starts its round robin at a different endpoint.
+    pub(crate) fn new(state: &Arc<UpstreamState>, worker: usize, ticks: &Rc<TickClock>) -> Self {
         let empty = EndpointView {
             generation: 0,
             snapshot: state.snapshot(),
@@ -100,13 +110,11 @@ impl WorkerUpstream {
         let upstream = Self {
             state: Arc::clone(state),
             worker_index: worker,
-            worker_count: workers.max(1),
             tick_clock: Rc::clone(ticks),
             queue: PendingQueue::new(state.config.pending_max),
             rng: RefCell::new(SmallRng::from_os_rng()),
             view: RefCell::new(empty),
             mirrors_in_flight: Cell::new(0),
-            failure_logged_at: Cell::new(None),
         };
         let mut view = upstream.build_endpoint_view(&[], Instant::now());
         view.round_robin = RoundRobin::new(&view.weights, worker);
@@ -137,9 +145,7 @@ impl WorkerUpstream {
         self.counters().record_failure(failure);
         let now = Instant::now();
         self.state.failure_streak.record_failure(error, now);
-        let is_late = |last| now.saturating_duration_since(last) >= FAILURE_LOG_INTERVAL;
-        if self.failure_logged_at.get().is_none_or(is_late) {
-            self.failure_logged_at.set(Some(now));
+        if self.state.failure_streak.claim_log_line(now) {
             let upstream = &self.state.config.name;
             weir_telemetry::log::warn!(upstream, %error, "upstream requests are failing");
         }
@@ -196,7 +202,12 @@ impl WorkerUpstream {
     /// Like [`Self::reserve`], but returns `None` instead of waiting.
     pub(crate) fn reserve_now(&self, request: &ConnectionRequest<'_>, now: Instant) -> Option<Checkout> {
         self.refresh_endpoint_view(now);
-        self.queue.is_empty().then(|| self.try_reserve(request)).flatten()
+        self.may_skip_queue().then(|| self.try_reserve(request)).flatten()
+    }
+
+    /// Whether a new request cannot take what an earlier one waits for. HTTP/1 connections go directly to waiting requests.
+    fn may_skip_queue(&self) -> bool {
+        self.queue.is_empty() || self.is_http1_only()
     }
 
     /// Opens a TCP connection outside the pools, for TLS passthrough. Nothing is sent yet, so a failure is always safe to retry.
@@ -269,7 +280,8 @@ impl WorkerUpstream {
             return Err(UpstreamError::NameUnresolved(std::io::ErrorKind::NotFound.into()));
         }
         let counters = self.counters();
-        if self.queue.is_empty()
+        let mut changes = self.state.endpoint_changes();
+        if self.may_skip_queue()
             && let Some(reserved) = self.try_reserve(request)
         {
             return Ok(reserved);
@@ -279,8 +291,21 @@ impl WorkerUpstream {
             return Err(UpstreamError::NoConnectionCapacity);
         };
         let waiting = async {
+            let mut permits = PermitWait::default();
+            let offset = self.rng.borrow_mut().random::<u32>() as usize;
             loop {
-                entry.wait_for_capacity().await;
+                permits.set_pools(
+                    self.view.borrow().eligible_pools(request.tried, offset),
+                    request.required_version,
+                );
+                let _grant = tokio::select! {
+                    // Polling the permits first takes the places in their queues.
+                    biased;
+                    grant = permits.next_grant() => Some(grant),
+                    () = entry.wait_for_capacity() => None,
+                    Ok(()) = changes.changed() => None,
+                    () = tokio::time::sleep(RECHECK_INTERVAL), if permits.is_partial() => None,
+                };
                 self.refresh_endpoint_view(Instant::now());
                 if let Some(reserved) = self.try_reserve(request) {
                     return reserved;
@@ -394,8 +419,13 @@ impl WorkerUpstream {
         let pool = |endpoint: &Arc<Endpoint>| {
             let known = known.get(&Arc::as_ptr(endpoint)).copied();
             known.cloned().unwrap_or_else(|| {
-                let worker = (self.worker_index, self.worker_count);
-                EndpointPool::new(&self.state, endpoint, &self.queue, worker, &self.tick_clock)
+                EndpointPool::new(
+                    &self.state,
+                    endpoint,
+                    &self.queue,
+                    self.worker_index,
+                    &self.tick_clock,
+                )
             })
         };
         let weights = snapshot.weights(self.state.config.slow_start, now);

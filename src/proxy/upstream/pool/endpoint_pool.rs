@@ -1,20 +1,27 @@
 //! One worker's connections to one endpoint. HTTP/1 connections serve one request at a time; HTTP/2 connections are shared.
 //!
 //! The most recently used idle connection is reused first, so surplus connections age and are closed.
+//!
+//! - `sharing`: passes idle connections to other workers near the limit.
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
+
+mod sharing;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
 use weir_config::Balance;
 
 use super::lease::{Connection, Lease};
 use super::restart::watch_for_restart;
 use crate::runtime::ticks::TickClock;
 use crate::upstream::client::connection_count::ConnectionCountGuard;
+use crate::upstream::client::connection_limit::ConnectionLimit;
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::ServerSilenceTimer;
@@ -39,7 +46,12 @@ pub(crate) struct EndpointPool {
     http2_conns: RefCell<Vec<Rc<Http2Connection>>>,
     /// The number of connections that are open or being opened.
     open_connection_count: Rc<Cell<usize>>,
-    connections_max: usize,
+    /// The permit that a request has waited for, while that request selects its endpoint.
+    pub(super) granted_permit: RefCell<Option<OwnedSemaphorePermit>>,
+    /// The task that gives up idle connections when other workers need them.
+    shortage_watcher: RefCell<Option<JoinHandle<()>>>,
+    /// Whether some of the endpoint's spare connections may come from this pool.
+    has_spares: Cell<bool>,
     /// Whether the pool is opening a connection that may use HTTP/2. Other requests could share such a connection.
     is_opening_http2: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
@@ -77,11 +89,9 @@ impl EndpointPool {
         state: &Arc<UpstreamState>,
         endpoint: &Arc<Endpoint>,
         queue: &Rc<PendingQueue>,
-        (worker, workers): (usize, usize),
+        worker: usize,
         ticks: &Rc<TickClock>,
     ) -> Rc<Self> {
-        let connections_max = state.config.connections_max as usize;
-        let share = connections_max / workers + usize::from(worker < connections_max % workers);
         let pool = Self {
             endpoint: Arc::clone(endpoint),
             queue: Rc::clone(queue),
@@ -89,7 +99,9 @@ impl EndpointPool {
             idle: RefCell::default(),
             http2_conns: RefCell::default(),
             open_connection_count: Rc::default(),
-            connections_max: share.max(1),
+            granted_permit: RefCell::default(),
+            shortage_watcher: RefCell::default(),
+            has_spares: Cell::new(false),
             is_opening_http2: Cell::new(false),
             protocol: Cell::new(None),
             is_retired: Cell::new(false),
@@ -102,6 +114,10 @@ impl EndpointPool {
 
     pub(crate) fn target(&self) -> &TargetAddressing {
         &self.upstream_state.targets[self.endpoint.target_index]
+    }
+
+    pub(super) fn limit(&self) -> &ConnectionLimit {
+        &self.endpoint.connection_limit
     }
 
     /// Returns whether this pool belongs to the upstream `state` and has not been retired.
@@ -145,7 +161,10 @@ impl EndpointPool {
         // An idle connection that turns out to be closed frees capacity for a new one.
         !self.idle.borrow().is_empty()
             || self.http2_conns.borrow().iter().any(can_share)
-            || self.may_open_connection(protocol)
+            || self.needs_only_permit(protocol)
+                && (self.limit().has_free_permit()
+                    || self.granted_permit.borrow().is_some()
+                    || self.is_exempt_from_limit(protocol))
     }
 
     /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
@@ -164,9 +183,34 @@ impl EndpointPool {
         } else {
             self.checkout_idle().or_else(shared)
         };
-        let permit = || Checkout::PermitToConnect(ConnectPermit::new(self, protocol));
-        let permit_if_allowed = || self.may_open_connection(protocol).then(permit);
-        lease.map(Checkout::Lease).or_else(permit_if_allowed)
+        lease
+            .map(Checkout::Lease)
+            .or_else(|| self.add_connection(needs_new, protocol))
+    }
+
+    /// Returns a spare connection or a permit to open one, if the endpoint's limit allows this worker another connection.
+    #[cold]
+    fn add_connection(self: &Rc<Self>, needs_new: bool, protocol: Option<HttpVersion>) -> Option<Checkout> {
+        if !self.needs_only_permit(protocol) {
+            return None;
+        }
+        let permit = self.granted_permit.take().or_else(|| self.limit().try_acquire());
+        if permit.is_none() && !self.is_exempt_from_limit(protocol) {
+            return None;
+        }
+        // With `needs_new`, the spare is closed to make room.
+        let spare = permit
+            .as_ref()
+            .and_then(|_| self.take_spare())
+            .filter(|_| !needs_new);
+        let guard = ConnectionCountGuard::new(&self.open_connection_count, &self.queue, permit);
+        Some(match spare {
+            Some(stream) => {
+                let connection = Connection::Http1(Http1Connection::new(stream, Some(guard)));
+                Checkout::Lease(Lease::new(self, connection, true))
+            }
+            None => Checkout::PermitToConnect(ConnectPermit::new(self, protocol, guard)),
+        })
     }
 
     fn checkout_http2(self: &Rc<Self>) -> Option<Lease> {
@@ -182,32 +226,47 @@ impl EndpointPool {
         Some(Lease::new(self, Connection::Http1(idle.connection), true))
     }
 
-    /// Returns whether a new connection may be opened. Requests that can use HTTP/2 must wait instead while a potential HTTP/2
-    /// connection is still opening or its stream limit is unknown.
-    fn may_open_connection(&self, protocol: Option<HttpVersion>) -> bool {
+    /// Returns whether a request with a permit may connect. Requests that can use HTTP/2 must wait instead while a potential
+    /// HTTP/2 connection is still opening or its stream limit is unknown.
+    pub(super) fn needs_only_permit(&self, protocol: Option<HttpVersion>) -> bool {
         let shared = self.http2_conns.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.is_stream_limit_known.get() || it.sender.is_closed();
         let none_pending = || !self.is_opening_http2.get() && shared.iter().all(is_settled);
-        self.open_connection_count.get() < self.connections_max
-            && (protocol == Some(HttpVersion::Http1) || none_pending())
+        protocol == Some(HttpVersion::Http1) || none_pending()
+    }
+
+    /// Returns whether a connection needs no permit. A worker cannot use the HTTP/2 connections of the others, which may never
+    /// become idle, so it can always open one.
+    fn is_exempt_from_limit(&self, protocol: Option<HttpVersion>) -> bool {
+        self.is_exempt_if_http2(protocol)
+            && (self.target().http_version == Some(HttpVersion::Http2) || self.limit().is_http2())
+    }
+
+    pub(super) fn is_exempt_if_http2(&self, protocol: Option<HttpVersion>) -> bool {
+        protocol.or(self.target().http_version) != Some(HttpVersion::Http1)
+            && self.open_connection_count.get() == 0
     }
 
     /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
-    pub(super) fn return_connection(&self, line: Http1Connection, keep_alive: Option<Duration>) {
-        let mut idle = self.idle.borrow_mut();
-        let config = &self.upstream_state.config;
-        let is_wanted = !self.is_retired.get() && idle.len() < config.idle_connections;
-        if !line.is_closing() && (is_wanted || !self.queue.is_empty()) {
-            let bounds = [keep_alive.map(safe_idle_time), config.idle_connection_timeout];
-            let idle_max = bounds.into_iter().flatten().min();
-            idle.push(IdleConnection {
-                connection: line,
-                idle_since_tick: self.tick_clock.now(),
-                expires_at: idle_max.and_then(|idle_max| Instant::now().checked_add(idle_max)),
-            });
+    pub(super) fn return_connection(self: &Rc<Self>, line: Http1Connection, keep_alive: Option<Duration>) {
+        if line.is_closing() || self.is_retired.get() {
+            return;
         }
-        drop(idle);
-        self.queue.wake_one();
+        let config = &self.upstream_state.config;
+        let bounds = [keep_alive.map(safe_idle_time), config.idle_connection_timeout];
+        let idle_max = bounds.into_iter().flatten().min();
+        let idle = IdleConnection {
+            connection: line,
+            idle_since_tick: self.tick_clock.now(),
+            expires_at: idle_max.and_then(|idle_max| Instant::now().checked_add(idle_max)),
+        };
+        if self.limit().is_scarce() {
+            self.add_spare(idle);
+        } else if self.idle.borrow().len() < config.idle_connections {
+            self.idle.borrow_mut().push(idle);
+            self.watch_for_shortage();
+            self.queue.wake_one();
+        }
     }
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
@@ -222,6 +281,8 @@ impl EndpointPool {
             let is_old = now.wrapping_sub(connection.idle_since_tick.get()) >= idle_ticks_max;
             !(connection.sender.is_closed() || is_idle && is_old || connection.is_idle_expired())
         });
+        self.close_idle_http2_for_waiters();
+        self.close_old_spares(idle_ticks_max);
     }
 
     /// Retires the pool of a removed endpoint: closes idle connections and stores no more. Requests in flight run to
@@ -230,10 +291,12 @@ impl EndpointPool {
         self.is_retired.set(true);
         self.idle.borrow_mut().clear();
         self.http2_conns.borrow_mut().clear();
+        self.close_old_spares(0);
+        self.shortage_watcher.take().iter().for_each(JoinHandle::abort);
     }
 }
 
-/// A permit to open a connection. It counts toward the pool's connection limit until it is dropped.
+/// A permit to open a connection. It counts toward the endpoint's connection limit until it is dropped.
 pub(crate) struct ConnectPermit {
     pub(crate) pool: Rc<EndpointPool>,
     /// The HTTP version that the connection must use, if one is required.
@@ -244,13 +307,15 @@ pub(crate) struct ConnectPermit {
 }
 
 impl ConnectPermit {
-    fn new(pool: &Rc<EndpointPool>, protocol: Option<HttpVersion>) -> Self {
+    fn new(
+        pool: &Rc<EndpointPool>,
+        protocol: Option<HttpVersion>,
+        count_guard: ConnectionCountGuard,
+    ) -> Self {
         let is_shared = protocol.or(pool.protocol.get()) != Some(HttpVersion::Http1);
         if is_shared {
             pool.is_opening_http2.set(true);
         }
-
-        let count_guard = ConnectionCountGuard::new(&pool.open_connection_count, &pool.queue);
         Self {
             pool: Rc::clone(pool),
             required_version: protocol,
@@ -268,6 +333,7 @@ impl ConnectPermit {
     pub(crate) fn lease_http1(self, line: Http1Connection) -> Lease {
         if self.required_version.is_none() {
             self.pool.protocol.set(Some(HttpVersion::Http1));
+            self.pool.limit().set_http2(false);
         }
         Lease::new(&self.pool, Connection::Http1(line), false)
     }
@@ -281,6 +347,7 @@ impl ConnectPermit {
     ) -> (Lease, Rc<Http2Connection>) {
         let pool = &self.pool;
         pool.protocol.set(Some(HttpVersion::Http2));
+        pool.limit().set_http2(true);
         let connection = Rc::new(Http2Connection {
             sender,
             active_streams: Cell::new(0),
@@ -294,6 +361,7 @@ impl ConnectPermit {
         });
         if !pool.is_retired.get() {
             pool.http2_conns.borrow_mut().push(Rc::clone(&connection));
+            pool.watch_for_shortage();
         }
         (Lease::shared(pool, &connection, false), connection)
     }

@@ -213,6 +213,7 @@ impl Drop for Lease {
             let idle_deadline = idle_max.map(|idle_max| Instant::now() + idle_max);
             connection.idle_deadline.set(idle_deadline);
             pool.queue.wake_one();
+            pool.close_idle_http2_for_waiters();
         }
     }
 }

@@ -118,6 +118,15 @@ impl Http1Connection {
         drop(closed);
     }
 
+    /// Returns the stream and the guard of an idle connection, or `None` if it cannot be reused.
+    pub(crate) fn into_idle_stream(self) -> Option<(UpstreamStream, ConnectionCountGuard)> {
+        if self.is_unusable() {
+            return None;
+        }
+        let (stream, guard) = self.0.borrow_mut().take_stream()?;
+        Some((stream, guard?))
+    }
+
     /// Returns the raw stream after a protocol upgrade, or `None` if the connection is closed.
     pub(crate) fn into_tunnel(self) -> Option<TunnelStream> {
         let mut shared = self.0.borrow_mut();

@@ -36,6 +36,8 @@ pub(super) struct SharedIo {
 
 impl SharedIo {
     pub(super) fn new(stream: UpstreamStream, guard: Option<ConnectionCountGuard>) -> Self {
+        // A connection beyond the limit was expected to use HTTP/2.
+        let is_closing = guard.as_ref().is_some_and(|guard| !guard.has_permit());
         Self {
             stream: Some((stream, guard)),
             scanner: HeadScanner::for_responses(),
@@ -43,7 +45,7 @@ impl SharedIo {
             write_buffer: WriteBuffer::default(),
             upload_task: None,
             reader_waker: None,
-            is_closing: false,
+            is_closing,
             has_write_failed: false,
         }
     }

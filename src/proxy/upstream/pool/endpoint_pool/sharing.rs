@@ -1,0 +1,102 @@
+//! Keeps one worker's idle connections from starving the others (docs/internals/adr/0087). Near the endpoint's limit, HTTP/1
+//! connections become spares that any worker can take. HTTP/2 connections cannot move, so they are closed instead.
+
+use std::rc::Rc;
+
+use tokio::task::{JoinHandle, spawn_local};
+
+use super::{EndpointPool, IdleConnection};
+use crate::upstream::client::connection_limit::SpareConnection;
+use crate::upstream::client::http1::Http1Connection;
+use crate::upstream::client::http2::multiplexed::is_past;
+use crate::upstream::client::socket::UpstreamStream;
+
+impl EndpointPool {
+    /// Offers a connection to all workers, and releases its permit.
+    #[cold]
+    pub(super) fn add_spare(&self, idle: IdleConnection) {
+        let limit = self.limit();
+        let is_wanted =
+            limit.has_waiters() || limit.spares().len() < self.upstream_state.config.idle_connections;
+        if is_wanted && let Some((stream, guard)) = idle.connection.into_idle_stream() {
+            self.has_spares.set(true);
+            limit.spares().push(SpareConnection {
+                stream,
+                worker_index: self.worker_index,
+                idle_since_tick: idle.idle_since_tick,
+                expires_at: idle.expires_at,
+            });
+            drop(guard);
+        }
+    }
+
+    /// Takes the newest spare connection that is still open. The caller must hold a permit.
+    pub(super) fn take_spare(&self) -> Option<UpstreamStream> {
+        loop {
+            let mut spare = self.limit().spares().pop()?;
+            let is_own = spare.worker_index == self.worker_index;
+            if is_usable(&mut spare) && (is_own || spare.stream.move_to_current_runtime().is_ok()) {
+                return Some(spare.stream);
+            }
+        }
+    }
+
+    /// Closes the spares from this pool that have been idle for `idle_ticks_max` or are dead.
+    pub(super) fn close_old_spares(&self, idle_ticks_max: u32) {
+        if !self.has_spares.replace(false) {
+            return;
+        }
+        let now = self.tick_clock.now();
+        let is_old = |spare: &mut SpareConnection| {
+            if spare.worker_index != self.worker_index {
+                return false;
+            }
+            self.has_spares.set(true);
+            now.wrapping_sub(spare.idle_since_tick) >= idle_ticks_max || !is_usable(spare)
+        };
+        let old: Vec<_> = self.limit().spares().extract_if(.., is_old).collect();
+        for spare in old {
+            Http1Connection::new(spare.stream, None).close();
+        }
+    }
+
+    /// Closes the idle HTTP/2 connections if only the requests of other workers are waiting.
+    pub(crate) fn close_idle_http2_for_waiters(&self) {
+        if self.limit().has_waiters() && self.queue.is_empty() {
+            self.http2_conns
+                .borrow_mut()
+                .retain(|connection| connection.active_streams.get() > 0);
+        }
+    }
+
+    /// Makes sure that the pooled connections are given up when they are needed, even if this worker gets no further request.
+    pub(super) fn watch_for_shortage(self: &Rc<Self>) {
+        self.shortage_watcher
+            .borrow_mut()
+            .get_or_insert_with(|| self.spawn_shortage_watcher());
+    }
+
+    /// The task ends when a shortage has emptied the pool, so that further shortages do not wake this worker.
+    #[cold]
+    fn spawn_shortage_watcher(self: &Rc<Self>) -> JoinHandle<()> {
+        let pool = Rc::clone(self);
+        spawn_local(async move {
+            loop {
+                let shortage = pool.limit().next_shortage();
+                if pool.limit().is_scarce() {
+                    pool.idle.take().into_iter().for_each(|idle| pool.add_spare(idle));
+                    pool.close_idle_http2_for_waiters();
+                    if pool.http2_conns.borrow().is_empty() {
+                        break;
+                    }
+                }
+                shortage.await;
+            }
+            pool.shortage_watcher.take();
+        })
+    }
+}
+
+fn is_usable(spare: &mut SpareConnection) -> bool {
+    !is_past(spare.expires_at) && !spare.stream.is_unusable()
+}
