@@ -55,6 +55,7 @@ impl ProblemSources {
         let proxy = &self.proxy;
         let problem_set = proxy.problems();
         problem_set.raise_if_increased(Problem::MemoryPressure, proxy.shed_for_memory());
+        problem_set.raise_if_increased(Problem::ConnectionsFull, proxy.connection_limit_waits());
         problem_set.raise_if_increased(Problem::AuthStale, proxy.stale_approvals());
         if let Some(address) = proxy.detect_untrusted_proxy().map(|address| address.to_string()) {
             problem_set.raise_event(Problem::ProxyNotTrusted { address });

@@ -51,6 +51,8 @@ pub(super) enum Signal {
     /// Ask the client to use another connection for further requests, without failing any: with a GOAWAY in HTTP/2, and with
     /// the next response in HTTP/1.
     DiscourageReuse,
+    /// Close to make room for a new client, but first serve a request of which any part has arrived.
+    Evict,
     /// Finish the requests in flight, then close.
     Drain,
     /// Close immediately, for example because no complete request arrived in time.
@@ -172,6 +174,21 @@ impl Connection {
     /// Whether the connection closes after its requests in flight.
     pub(super) fn is_draining(&self) -> bool {
         self.signal.get() >= Signal::Drain
+    }
+
+    /// Whether the connection may wait for another request.
+    pub(super) fn allows_keep_alive(&self) -> bool {
+        self.signal.get() < Signal::Evict
+    }
+
+    /// Returns the ticks for which this has been an idle keep-alive connection; zero if it is in use or closing.
+    fn idle_ticks(&self) -> u32 {
+        let is_unused =
+            self.requests_in_flight.get() == 0 && self.uploads.is_empty() && self.allows_keep_alive();
+        let ticks = self
+            .activity
+            .keep_alive_ticks(&self.io_state, self.worker.tick_clock.now());
+        ticks.filter(|_| is_unused).unwrap_or(0)
     }
 
     /// Wakes the connection's task, unless it is the task that `cx` belongs to.

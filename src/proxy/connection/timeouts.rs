@@ -12,6 +12,9 @@ use crate::protocol::http1::Violation;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
+/// The idle time after which a connection may be closed for a new client. The next request of a more active client could be on
+/// its way.
+const EVICTABLE_IDLE_TIME: Duration = Duration::from_secs(1);
 /// The amount by which the HTTP/2 flood counts (control frames and unanswered streams) decrease each second.
 const FLOOD_COUNT_DECAY_PER_SECOND: u32 = 100;
 
@@ -22,6 +25,8 @@ pub(crate) struct TimeoutTicks {
     pub(crate) request_head: u32,
     /// The idle timeout between requests.
     pub(crate) idle: u32,
+    /// The idle time after which a connection may be closed for a new client.
+    pub(crate) evictable_idle: u32,
     /// The interval over which the rate of a request body is measured.
     pub(crate) body: u32,
     /// The minimum number of request body bytes in each `body` interval.
@@ -55,6 +60,7 @@ impl TimeoutTicks {
         Self {
             request_head: ticks(config.header_read_timeout),
             idle: ticks(config.keep_alive_timeout.max(config.header_read_timeout)),
+            evictable_idle: ticks(EVICTABLE_IDLE_TIME),
             body: ticks(config.body_timeout),
             body_bytes_min: bytes_at_rate(config.body_rate_min, config.body_timeout),
             send: ticks(config.send_timeout),
@@ -176,6 +182,13 @@ impl ActivityTracker {
         io_state.read_count() != self.reads_at_idle_start.get()
     }
 
+    /// Returns the ticks since the last request ended, if the connection only waits for the next one.
+    pub(crate) fn keep_alive_ticks(&self, io_state: &ConnectionIo, now: u32) -> Option<u32> {
+        let head_arrives = !self.is_http2.get() && self.has_read_since_request(io_state);
+        let is_busy = head_arrives || io_state.is_write_blocked() || io_state.is_lingering();
+        (self.has_served_request.get() && !is_busy).then(|| now.wrapping_sub(self.idle_since_tick.get()))
+    }
+
     /// Checks the timeouts of the connection. Must be called once at each tick.
     pub(crate) fn check_timeouts(
         &self,
@@ -291,6 +304,7 @@ mod tests {
 
     const TIMEOUTS: TimeoutTicks = TimeoutTicks {
         request_head: 3,
+        evictable_idle: 1,
         idle: 10,
         body: 4,
         body_bytes_min: 100,

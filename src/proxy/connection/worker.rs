@@ -4,6 +4,7 @@
 //! Workers share only the configuration, the limiter and the connection limits.
 
 use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -14,7 +15,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
 use weir_config::IdGenerator;
 use weir_telemetry::clock::wall_clock;
 
@@ -29,6 +30,7 @@ use crate::route::{SplitBalancer, WeightedSplit};
 use crate::runtime::memory_budget::{MemoryBudget, Pressure, RESERVE_REQUESTS_MAX};
 use crate::runtime::ticks::TickClock;
 use crate::state::connection_limit::ClientConnectionLimit;
+use crate::state::connection_slots::ConnectionSlots;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
 use crate::telemetry::metrics::{ProxyMetrics, WorkerCounters};
 
@@ -41,10 +43,12 @@ pub(crate) struct Worker {
     /// The listeners, in the order of the worker's configuration.
     listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
-    connection_slots: Arc<Semaphore>,
+    connection_slots: Arc<ConnectionSlots>,
     client_connection_limit: Option<Arc<ClientConnectionLimit>>,
     connections: RefCell<HashMap<u64, Rc<Connection>>>,
     next_connection_id: Cell<u64>,
+    /// The idle time in ticks after which a connection may be closed for a new client.
+    evictable_idle_ticks: Cell<u32>,
     is_draining: Cell<bool>,
     drained_notify: Notify,
     accept_notify: Notify,
@@ -64,7 +68,7 @@ impl Worker {
         plan.shared.apply_memory_budget();
         Self {
             metrics: Arc::clone(plan.shared.metrics()),
-            connection_slots: Arc::clone(plan.shared.connection_permits()),
+            connection_slots: Arc::clone(plan.shared.connection_slots()),
             client_connection_limit: plan.shared.client_limit().cloned(),
             listeners: RefCell::new(WorkerListener::reconcile(&[], &plan, &plan)),
             config: RefCell::new(plan),
@@ -73,6 +77,7 @@ impl Worker {
             index,
             connections: RefCell::default(),
             next_connection_id: Cell::new(0),
+            evictable_idle_ticks: Cell::new(u32::MAX),
             is_draining: Cell::new(false),
             drained_notify: Notify::new(),
             accept_notify: Notify::new(),
@@ -88,8 +93,23 @@ impl Worker {
     /// Advances the clock by one tick, and closes the connections that exceed `timeouts`.
     pub(crate) fn tick(&self, timeouts: &TimeoutTicks) {
         self.tick_clock.advance();
+        self.evictable_idle_ticks.set(timeouts.evictable_idle);
         let connections = self.connections.borrow();
         connections.values().for_each(|it| it.check_timeouts(timeouts));
+    }
+
+    /// Closes as many idle keep-alive connections as new clients need, the longest idle first. Returns whether any are left.
+    pub(crate) fn evict_idle_connections(&self) -> bool {
+        let mut idle = self.connections();
+        idle.retain(|connection| connection.idle_ticks() > self.evictable_idle_ticks.get());
+        let count = self.connection_slots.take_demand(idle.len());
+        if (1..idle.len()).contains(&count) {
+            idle.select_nth_unstable_by_key(count, |connection| Reverse(connection.idle_ticks()));
+        }
+        idle.iter()
+            .take(count)
+            .for_each(|connection| connection.signal(Signal::Evict));
+        count < idle.len()
     }
 
     /// Drains all connections, and waits up to `timeout` for them to close. Returns the number still open.
@@ -209,8 +229,8 @@ impl Worker {
         self.listeners.borrow().clone()
     }
 
-    /// Returns the semaphore that limits the number of connections across all workers.
-    pub(crate) fn connection_slots(&self) -> &Arc<Semaphore> {
+    /// Returns the limit on the number of connections across all workers.
+    pub(crate) fn connection_slots(&self) -> &ConnectionSlots {
         &self.connection_slots
     }
 

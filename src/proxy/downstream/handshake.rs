@@ -2,6 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::task::Poll;
 use std::time::Duration;
@@ -42,6 +43,14 @@ impl ClientStream {
     /// client.
     pub(crate) fn unacked_bytes(&self) -> u64 {
         self.socket().unacked_bytes().unwrap_or(0)
+    }
+
+    /// Returns whether the kernel holds bytes from the client.
+    pub(crate) fn has_unread_bytes(&self) -> bool {
+        matches!(
+            SockRef::from(&self.socket().0).peek(&mut [MaybeUninit::uninit()]),
+            Ok(1)
+        )
     }
 
     /// Holds back a partial segment until the shutdown, or for at most 200 ms (`TCP_CORK`, tcp(7)).

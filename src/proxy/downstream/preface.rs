@@ -82,6 +82,11 @@ impl PrefixedStream {
         }
     }
 
+    /// Whether the kernel holds bytes from the client.
+    pub(crate) fn has_unread_bytes(&self) -> bool {
+        self.stream.has_unread_bytes()
+    }
+
     /// Bytes written that the client has not acknowledged.
     pub(crate) fn unacked_bytes(&self) -> u64 {
         self.stream.unacked_bytes()

@@ -107,7 +107,7 @@ async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
             return Poll::Ready(ended);
         }
         match connection.poll_signal(cx) {
-            Signal::DiscourageReuse | Signal::Drain if !draining => {
+            Signal::DiscourageReuse | Signal::Evict | Signal::Drain if !draining => {
                 draining = true;
                 http.drain();
                 Pin::new(&mut http).poll(cx)

@@ -1,9 +1,10 @@
-//! The accept loop of one listener on one worker.
+//! The accept loop of one listener on one worker, and its wait at the connection limit.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -12,6 +13,11 @@ use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
 use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
 use crate::downstream::serve::serve;
+
+/// How often a waiting client asks for room again. A connection that was chosen for it may have received a request instead.
+const DEMAND_INTERVAL: Duration = Duration::from_secs(1);
+/// The time until a worker without idle connections looks for them again.
+const EVICTION_PAUSE: Duration = Duration::from_millis(250);
 
 /// One worker's socket and state for a listener.
 pub(crate) struct ListenerSocket {
@@ -32,9 +38,9 @@ pub(crate) async fn run_accept_loop(
         match listener.socket.accept().await {
             Ok((stream, peer)) => {
                 is_exhausted = false;
-                let slots = Arc::clone(worker.connection_slots());
-                let Ok(permit) = slots.acquire_owned().await else {
-                    return;
+                let permit = match worker.connection_slots().try_acquire() {
+                    Some(permit) => permit,
+                    None => wait_for_slot(&worker).await,
                 };
                 spawn_connection(&worker, stream, &listener, peer, permit);
             }
@@ -50,12 +56,33 @@ pub(crate) async fn run_accept_loop(
     }
 }
 
+async fn wait_for_slot(worker: &Worker) -> OwnedSemaphorePermit {
+    let slots = worker.connection_slots();
+    let mut acquiring = pin!(slots.acquire());
+    loop {
+        worker.metrics_shard().connection_limit_waits.add(1);
+        let _demand = slots.demand_room();
+        if let Ok(permit) = tokio::time::timeout(DEMAND_INTERVAL, acquiring.as_mut()).await {
+            return permit;
+        }
+    }
+}
+
+/// Closes idle connections of `worker` whenever a new client of any worker finds the node at its connection limit.
+pub(crate) async fn make_room_on_demand(worker: Rc<Worker>) {
+    loop {
+        worker.connection_slots().wait_for_demand().await;
+        if !worker.evict_idle_connections() {
+            tokio::time::sleep(EVICTION_PAUSE).await;
+        }
+    }
+}
+
 /// Accepts the connections that are already in the backlog, because closing a listener would reset them.
 pub(crate) fn accept_backlog(worker: &Rc<Worker>, listener: &ListenerSocket) {
     let mut cx = Context::from_waker(Waker::noop());
     while let Poll::Ready(Ok((stream, peer))) = listener.socket.poll_accept(&mut cx) {
-        let slots = Arc::clone(worker.connection_slots());
-        let Ok(permit) = slots.try_acquire_owned() else {
+        let Some(permit) = worker.connection_slots().try_acquire() else {
             return;
         };
         spawn_connection(worker, stream, listener, peer, permit);

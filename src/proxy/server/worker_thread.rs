@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{oneshot, watch};
 
+use super::accept::make_room_on_demand;
 use super::listener_manager::ListenerManager;
 use crate::connection::Signal;
 use crate::connection::overload::watch_memory;
@@ -69,6 +70,7 @@ async fn serve(
 ) -> usize {
     let ticker = tokio::task::spawn_local(run_ticker(Rc::clone(worker)));
     let memory_watch = tokio::task::spawn_local(watch_memory(Rc::clone(worker)));
+    let eviction = tokio::task::spawn_local(make_room_on_demand(Rc::clone(worker)));
     let mut is_signaled = false;
     let drain_timeout = loop {
         tokio::select! {
@@ -87,6 +89,7 @@ async fn serve(
         }
     };
     listeners.close();
+    eviction.abort();
     let aborted = worker.drain(drain_timeout).await;
     ticker.abort();
     memory_watch.abort();

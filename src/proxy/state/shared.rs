@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use http::HeaderValue;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use weir_auth::{ConsumerIndex, CredentialSource, JwksCache};
 use weir_config::{Config, RouteConfig, RuleDefinition};
 use weir_core::IdentityHasher;
@@ -14,6 +14,7 @@ use weir_node::{Decider, RuleCounters};
 
 use super::auth_cache::AuthCache;
 use super::connection_limit::ClientConnectionLimit;
+use super::connection_slots::ConnectionSlots;
 use super::jwks::JwksSignals;
 use crate::rate_limit::body::BodySettings;
 use crate::rate_limit::charge::{ChargePlan, RouteCaptures, RuleIndex};
@@ -86,7 +87,7 @@ pub(crate) struct ProcessState {
     hasher: IdentityHasher,
     metrics: Arc<ProxyMetrics>,
     node_id: HeaderValue,
-    connection_permits: Arc<Semaphore>,
+    connection_slots: Arc<ConnectionSlots>,
     client_limit: Option<Arc<ClientConnectionLimit>>,
     tracer: Option<Arc<RequestTracer>>,
     jwks_signals: Arc<JwksSignals>,
@@ -113,7 +114,7 @@ impl ProxyShared {
             metrics,
             node_id: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
             client_limit: ClientConnectionLimit::new(config.proxy.connections_per_client_max),
-            connection_permits: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
+            connection_slots: Arc::new(ConnectionSlots::new(connections_max)),
             hasher,
             tracer: None,
             jwks_signals: Arc::default(),
@@ -271,8 +272,8 @@ impl ProxyShared {
         &self.process.node_id
     }
 
-    pub(crate) fn connection_permits(&self) -> &Arc<Semaphore> {
-        &self.process.connection_permits
+    pub(crate) fn connection_slots(&self) -> &Arc<ConnectionSlots> {
+        &self.process.connection_slots
     }
 
     pub(crate) fn client_limit(&self) -> Option<&Arc<ClientConnectionLimit>> {

@@ -280,6 +280,32 @@ fn connections_that_are_closed_for_memory_are_reported() {
 }
 
 #[test]
+fn a_full_listener_is_reported_and_the_node_stays_ready() {
+    let sections = "proxy: {workers: 2, connections_max: 1}";
+    let node = start_with("", sections, upstream(|stream| stream), None);
+    let findings = || Node::get(node.admin, "/v1/status");
+    let _first = TcpStream::connect(node.listen).unwrap();
+    assert!(!findings().contains("connections-full"));
+    let _second = TcpStream::connect(node.listen).unwrap();
+    wait_for(findings, &["\"connections-full\"", "proxy.connections_max"]);
+    node.becomes_ready();
+}
+
+#[test]
+fn a_ranking_of_thousands_of_buckets_counts_all_and_finds_the_emptiest() {
+    let rules = "{name: r, by: path, rate: 1/hour, burst: 5}";
+    let routes = "routes: [{name: all, respond: {body: ok}}]";
+    let node = start_with(rules, routes, upstream(|stream| stream), None);
+    for number in (0..2500).chain([77, 77]) {
+        Node::get(node.listen, &format!("/{number}"));
+    }
+    let ranking = Node::get(node.admin, "/v1/limits?limit=1&sort=share");
+    let ranking: Value = serde_json::from_str(ranking.split_once("\r\n\r\n").unwrap().1).unwrap();
+    assert_eq!(ranking["live_keys"], 2500);
+    assert_eq!(ranking["limits"][0]["total"], 3);
+}
+
+#[test]
 fn a_dry_run_counts_shadowed_demand_and_says_what_it_cannot_know() {
     let rules = "{name: trial, windows: 2/year, shadow: true}, \
                  {name: slide, windows: 100/year, algorithm: sliding}";

@@ -166,11 +166,13 @@ impl Http1Connection {
         Ok(())
     }
 
-    /// Reads more of a head. False if the connection has ended, or is draining and has nothing to read.
+    /// Reads more of a head. False if the connection has ended, or should close and has nothing to read.
     fn poll_read_head(&self, shared: &mut SharedIo, cx: &mut Context<'_>) -> Poll<bool> {
         // Read first: a request that has already arrived is in flight.
         let polled = shared.poll_fill(cx);
-        let is_draining = polled.is_pending() && self.connection.is_draining();
+        let is_draining = polled.is_pending()
+            && !self.connection.allows_keep_alive()
+            && (self.connection.is_draining() || !shared.has_request_begun());
         if !matches!(polled, Poll::Ready(Err(_))) {
             self.is_idle.set(polled.is_pending() && !is_draining);
         }
@@ -191,7 +193,7 @@ impl Http1Connection {
         let mut shared = self.shared_io.borrow_mut();
         // An NTLM challenge is not a rejection: its next step needs the same connection, however large the request body is.
         let is_rejection = response.status().as_u16() >= 300 && !requests_connection_auth(response.headers());
-        options.keep_alive &= !shared.begin_response(is_rejection) && !self.connection.is_draining();
+        options.keep_alive &= !shared.begin_response(is_rejection) && self.connection.allows_keep_alive();
         let text = shared.output.buffer_mut();
         let start = text.len();
         let lines = std::mem::take(&mut response.body_mut().header_lines);

@@ -122,6 +122,12 @@ impl SharedIo {
         !self.body.is_done()
     }
 
+    /// Whether a part of the next request has arrived, even if the runtime has not noticed it yet.
+    #[cold]
+    pub(super) fn has_request_begun(&self) -> bool {
+        !self.input.bytes.is_empty() || self.stream.as_ref().is_some_and(PrefixedStream::has_unread_bytes)
+    }
+
     /// Whether the client has sent, or may still send, bytes that will not be read.
     pub(super) fn has_unread_input(&self) -> bool {
         self.read_error.is_some() || self.has_body_left() || !self.input.bytes.is_empty()

@@ -74,6 +74,8 @@ pub(crate) struct WorkerCounters {
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) requests_shed: Count,
     pub(crate) connections_shed: Count,
+    /// Increases when a new client finds the node at `proxy.connections_max`, and while it waits.
+    pub(crate) connection_limit_waits: Count,
     /// Requests with a forwarding header from an untrusted address. This field and `direct_connections` are summed into
     /// `TrafficTotals`.
     pub(crate) untrusted_forwarded_requests: Count,

@@ -416,6 +416,13 @@ impl ProxyMetrics {
         self.sum(|shard| &shard.requests_shed) + self.sum(|shard| &shard.connections_shed)
     }
 
+    /// Returns a total that increases while new clients find the node at `proxy.connections_max`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn connection_limit_waits(&self) -> u64 {
+        self.sum(|shard| &shard.connection_limit_waits)
+    }
+
     /// Returns the number of requests that were authenticated by an expired approval.
     #[doc(hidden)]
     #[must_use]

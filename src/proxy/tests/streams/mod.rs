@@ -2,6 +2,7 @@
 
 mod closing;
 mod early_response;
+mod full_listener;
 mod isolation;
 mod memory;
 mod pools;

@@ -1,0 +1,100 @@
+//! The node's limit on client connections, and the demand for room when it is reached.
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+
+/// A waiting client asks to close this fraction of the connections, so that one search for idle ones serves many clients.
+const BATCH_DIVISOR: usize = 100;
+
+/// The slots of `proxy.connections_max`, shared by all workers.
+pub(crate) struct ConnectionSlots {
+    permits: Arc<Semaphore>,
+    batch_size: usize,
+    demand: watch::Sender<Demand>,
+}
+
+#[derive(Default)]
+struct Demand {
+    waiting_clients: usize,
+    connections_to_close: usize,
+}
+
+/// Asks the workers to close idle connections. Dropping it withdraws what they have not done yet.
+pub(crate) struct DemandGuard<'a>(&'a ConnectionSlots);
+
+impl ConnectionSlots {
+    pub(crate) fn new(connections_max: usize) -> Self {
+        Self {
+            permits: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
+            batch_size: connections_max.div_ceil(BATCH_DIVISOR),
+            demand: watch::Sender::default(),
+        }
+    }
+
+    pub(crate) fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.permits).try_acquire_owned().ok()
+    }
+
+    pub(crate) async fn acquire(&self) -> OwnedSemaphorePermit {
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        permit.expect("the semaphore is never closed")
+    }
+
+    /// Asks for room for one more client. Clients that wait together share a batch.
+    pub(crate) fn demand_room(&self) -> DemandGuard<'_> {
+        self.demand.send_modify(|demand| {
+            demand.waiting_clients += 1;
+            demand.connections_to_close = self.batch_size.max(demand.connections_to_close + 1);
+        });
+        DemandGuard(self)
+    }
+
+    /// Waits until connections should be closed.
+    pub(crate) async fn wait_for_demand(&self) {
+        let _ = self
+            .demand
+            .subscribe()
+            .wait_for(|demand| demand.connections_to_close > 0)
+            .await;
+    }
+
+    /// Returns how many of its `idle_count` connections the caller must close.
+    pub(crate) fn take_demand(&self, idle_count: usize) -> usize {
+        let mut taken = 0;
+        self.demand.send_if_modified(|demand| {
+            taken = idle_count.min(demand.connections_to_close);
+            demand.connections_to_close -= taken;
+            false
+        });
+        taken
+    }
+}
+
+impl Drop for DemandGuard<'_> {
+    fn drop(&mut self) {
+        self.0.demand.send_if_modified(|demand| {
+            demand.waiting_clients -= 1;
+            let needed = match demand.waiting_clients {
+                0 => 0,
+                clients => clients.max(self.0.batch_size),
+            };
+            demand.connections_to_close = demand.connections_to_close.min(needed);
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_together_close_one_batch_and_none_once_the_client_has_a_slot() {
+        let slots = ConnectionSlots::new(1000);
+        let waiting = slots.demand_room();
+        assert_eq!([4, 0, 50, 50].map(|idle| slots.take_demand(idle)), [4, 0, 6, 0]);
+        drop((waiting, slots.demand_room()));
+        assert_eq!(slots.take_demand(50), 0);
+    }
+}
