@@ -159,6 +159,8 @@ pub enum Problem {
     PolicyNotEnforced { name: String, why: String },
     /// The node lacks permission to list or watch required Kubernetes resource types.
     KubernetesForbidden { name: String },
+    /// Changes of Kubernetes routes have waited too long for a list of the policies.
+    KubernetesStalled,
 
     // The proxy.
     /// Changed certificate files cannot be used.
@@ -522,6 +524,13 @@ impl Problem {
                 "kubernetes-forbidden",
                 "{nodes} may not list or watch {name}: changes are not applied, and new pods stay unready or close the affected routes",
                 "grant the service account the RBAC verbs `list` and `watch` on these resources",
+            ),
+            Self::KubernetesStalled => finding!(
+                Now,
+                "kubernetes-stalled",
+                "changes of Kubernetes routes are waiting for a current list of the policies on {nodes}: the previous routes are \
+                 served, and deleted ones return 503",
+                "check that the API server answers lists of limitpolicies and routepolicies; the node's log shows the errors",
             ),
 
             Self::CertificateRefused => finding!(
