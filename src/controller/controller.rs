@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::sleep;
-use weir_kubernetes::{Kind, Name, Objects, Translation};
+use weir_kubernetes::{Kind, Manifest, Name, Objects, Translation};
 use weir_telemetry::log::{error, warn};
 
 use crate::client::{ApiClient, ClientError};
@@ -20,8 +20,8 @@ use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
 use crate::reconciler::{ReconcileResult, TranslateFn, reconcile};
 use crate::reflector::{
-    EVENT_QUEUE_CAPACITY, Fetcher, Loader, ObjectCache, ReferencesFn, Snapshot, Store, SyncState,
-    WatchSource, Watcher, publisher,
+    EVENT_QUEUE_CAPACITY, Fetcher, IsManagedFn, Loader, ObjectCache, ReferencesFn, Snapshot, Store,
+    SyncState, WatchSource, Watcher, publisher,
 };
 use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory, WriteScope};
 
@@ -86,13 +86,15 @@ impl Handle {
 ///
 /// `translate` is called with all objects after the initial list and after each change, never concurrently. It may be slow,
 /// because changes that arrive during a call are batched. It must extract the configuration itself: the controller only writes
-/// the returned statuses and Services. Secrets and `ConfigMap`s are loaded only if `references` returns them.
+/// the returned statuses and Services. Secrets and `ConfigMap`s are loaded only if `references` returns them. A change of a
+/// route waits for a list of the policies only if `is_managed` accepts its old or new version.
 ///
 /// # Errors
 /// The client configuration is invalid, or the thread cannot be started. An unreachable API server is not an error.
 pub fn start_controller(
     options: Options,
     references: impl Fn(&Objects) -> BTreeSet<(Kind, Name)> + Send + 'static,
+    is_managed: impl Fn(&Objects, &(Kind, Name), &Manifest) -> bool + Send + 'static,
     translate: impl Fn(Objects) -> Translation + Send + Sync + 'static,
 ) -> Result<Handle, StartError> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -118,6 +120,7 @@ pub fn start_controller(
         api,
         translate: Arc::new(translate),
         find_references: Box::new(references),
+        is_managed: Box::new(is_managed),
         metrics: Arc::clone(&metrics),
         sync_state: state_sender,
         release_lease_signal: Arc::clone(&release_lease),
@@ -151,6 +154,7 @@ struct Controller {
     api: ApiClient,
     translate: TranslateFn,
     find_references: ReferencesFn,
+    is_managed: IsManagedFn,
     metrics: Arc<ApiserverMetrics>,
     sync_state: watch::Sender<SyncState>,
     release_lease_signal: Arc<Notify>,
@@ -188,7 +192,7 @@ impl Controller {
             fetch_requests,
         };
         let publishing = publisher::publish_snapshots(
-            (Store::new(sources), loader),
+            (Store::new(sources, self.is_managed), loader),
             events,
             snapshot_sender,
             cache.clone(),

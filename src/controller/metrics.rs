@@ -21,6 +21,7 @@ pub struct ApiserverMetrics {
     errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
     is_leader: AtomicBool,
     is_serving_cached_objects: AtomicBool,
+    is_stalled: AtomicBool,
     forbidden_kinds: Mutex<BTreeSet<Kind>>,
     /// The objects with a limit or access rule that is not enforced as written, sorted by kind and name.
     unenforced_objects: Mutex<Vec<UnenforcedObject>>,
@@ -109,6 +110,16 @@ impl ApiserverMetrics {
     pub fn unenforced_objects(&self) -> Option<(UnenforcedObject, usize)> {
         let unenforced = locked(&self.unenforced_objects);
         Some((unenforced.first()?.clone(), unenforced.len()))
+    }
+
+    /// Whether changes of routes have waited too long for a list of the policies.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Relaxed)
+    }
+
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        self.is_stalled.store(is_stalled, Relaxed);
     }
 
     pub(crate) fn set_forbidden_kinds(&self, kinds: BTreeSet<Kind>) {

@@ -48,6 +48,8 @@ pub struct Timing {
     pub status_batch_delay: Duration,
     /// The timeout of the initial sync. After it, resources that are not listed yet are loaded from the object cache.
     pub initial_sync_timeout: Duration,
+    /// The time after which a change that waits for a list of the policies is reported, and deleted routes are closed.
+    pub stall_timeout: Duration,
     /// The idle time after which a watch is considered broken.
     pub watch_idle_timeout: Duration,
     /// The retry delay after the first failure.
@@ -75,6 +77,8 @@ impl Default for Timing {
             change_batch_delay: Duration::from_millis(20),
             status_batch_delay: Duration::from_secs(1),
             initial_sync_timeout: Duration::from_secs(10),
+            // Long enough to retry a throttled list, during which a renamed route keeps serving.
+            stall_timeout: Duration::from_secs(10),
             // The API server sends an event at least every minute.
             watch_idle_timeout: Duration::from_secs(90),
             retry_min: Duration::from_millis(500),

@@ -21,9 +21,11 @@
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.
 //! - `translate`: runs these steps in order.
 //! - `references`: lists the Secrets and `ConfigMap`s to load.
+//! - `changes`: selects the changes that must keep their order.
 //! - `check`: runs the translation on manifest files.
 
 mod backend;
+mod changes;
 mod check;
 mod document;
 mod gateway_api;
@@ -44,6 +46,7 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
+pub use changes::{is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;

@@ -23,7 +23,7 @@ use crate::options::Timing;
 /// The capacity of the event queue. Senders wait when it is full.
 pub(crate) const EVENT_QUEUE_CAPACITY: usize = 256;
 
-/// The maximum time that an update waits for newly referenced Secrets and `ConfigMap`s, and for held routes. Applying the
+/// The maximum time that an update waits for newly referenced Secrets and `ConfigMap`s. Applying the
 /// update without them would briefly close routes or listeners.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -46,7 +46,7 @@ pub(crate) async fn publish_snapshots(
     timing: Timing,
     metrics: Arc<ApiserverMetrics>,
 ) {
-    let mut held_until = None;
+    let (mut held_until, mut stall_deadline) = (None, None);
     let mut sync_timeout = pin!(sleep(timing.initial_sync_timeout));
     let mut batch = Vec::new();
     // Status-only changes are published with a delay, because thousands of statuses can be written in a row.
@@ -57,6 +57,7 @@ pub(crate) async fn publish_snapshots(
             () = sleep_until(status_deadline.unwrap_or_else(now)), if status_deadline.is_some() => (generation, status_deadline) = (None, None),
             () = &mut sync_timeout, if !store.is_initial_sync_over() => end_initial_sync(&mut store, cache.clone(), &*loader.find_references).await,
             () = sleep_until(held_until.unwrap_or_else(now)), if held_until.is_some() => {}
+            () = sleep_until(stall_deadline.unwrap_or_else(now)), if stall_deadline.is_some() => {}
         }
         let was_watching = store.is_watching();
         let mut reason = None;
@@ -76,11 +77,17 @@ pub(crate) async fn publish_snapshots(
             _ => {}
         }
         metrics.set_forbidden_kinds(store.forbidden());
-        store.release_routes(|source, ticket| {
+        let waiting_since = store.release_changes(now(), |source, ticket| {
             if let Some(requests) = loader.list_requests.get(source) {
                 requests.send_replace(ticket);
             }
         });
+        stall_deadline = waiting_since.map(|since| since + timing.stall_timeout);
+        let is_stalled = stall_deadline.take_if(|deadline| *deadline <= now()).is_some();
+        metrics.set_stalled(is_stalled);
+        if is_stalled {
+            store.close_deleted_objects();
+        }
         for fetch in store.start_fetches(&*loader.find_references) {
             let _ = loader.fetch_requests.send(fetch);
         }

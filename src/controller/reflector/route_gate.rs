@@ -1,17 +1,17 @@
-//! Holds back each new or changed route until the policies have been listed again (ADR 83). It does no I/O.
+//! Applies changes in the order of their arrival, each change of a route after a new list of the policies (ADR 88). It does no I/O.
 //!
 //! Watches are independent, so a route can arrive before a policy that was applied first. A list that starts after the route has
 //! arrived contains that policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-use weir_kubernetes::{Kind, Manifest, Objects};
+use tokio::time::Instant;
+use weir_kubernetes::{Kind, Manifest, Name};
 
 use super::reference_tracker::ObjectKey;
 use super::source::WatchSource;
 
-/// The number of a held change. A list that a watcher starts after it has received a ticket covers all changes up to it.
+/// The number of a request for a list. A list that a watcher starts after it has received a ticket covers all changes up to it.
 pub(crate) type Ticket = u64;
 
 /// The number of failed lists after which changes stop waiting for a source that has no known policies. With the watcher's backoff,
@@ -29,288 +29,125 @@ pub(super) enum ListOutcome {
     Failed,
 }
 
-/// The changes that wait for a list of the policies.
-#[derive(Debug, Default)]
+/// The queue of changes. It has two batches, each of which applies as a whole, and so at most two versions of an object.
+#[derive(Default)]
 pub(super) struct RouteGate {
-    held: BTreeMap<ObjectKey, HeldChange>,
+    /// The batch that applies next. It takes no new changes, so that a stream of them cannot delay it.
+    front: Batch,
+    back: Batch,
     last_ticket: Ticket,
-    /// The last ticket that another change may depend on, such as the deletion of the route that a held one replaces.
-    awaited_ticket: Ticket,
-    /// Whether the current batch has such a change.
-    has_dependent_change: bool,
     policy_lists: BTreeMap<WatchSource, ListProgress>,
 }
 
-#[derive(Debug)]
-struct HeldChange {
-    object: Manifest,
-    ticket: Ticket,
-    /// Whether the object is from the first list of its source.
-    is_initial: bool,
+#[derive(Default)]
+struct Batch {
+    /// The last version of each object; `None` if it was deleted.
+    changes: BTreeMap<ObjectKey, Option<Manifest>>,
+    awaited_lists: BTreeMap<WatchSource, Ticket>,
+    waiting_since: Option<Instant>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct ListProgress {
     requested: Ticket,
-    completed: Ticket,
     /// The number of consecutive failures of lists that a change has waited for.
     failures: u32,
 }
 
 impl RouteGate {
-    pub(super) fn new(sources: &BTreeSet<WatchSource>) -> Self {
-        let policies = sources.iter().filter(|source| source.has_policies());
-        Self {
-            policy_lists: policies
-                .map(|source| (source.clone(), ListProgress::default()))
-                .collect(),
-            ..Self::default()
-        }
-    }
-
-    /// Holds `object` if it can publish an application that `known`, the version in use, does not. Returns it if it can
-    /// be used at once.
-    pub(super) fn hold(
-        &mut self,
-        key: &ObjectKey,
-        object: Manifest,
-        known: Option<&Manifest>,
-        is_initial: bool,
-    ) -> Option<Manifest> {
-        let publishes = matches!(
-            key.0,
-            Kind::Gateway | Kind::ListenerSet | Kind::HttpRoute | Kind::GrpcRoute | Kind::Ingress
-        );
-        let earlier = self.held.remove(key);
-        if !publishes
-            || self.policy_lists.is_empty()
-            || known.is_some_and(|one| one.has_same_content(&object))
-        {
-            return Some(object);
-        }
-        // A restriction is held too, so that a policy that it names is listed before the update is published.
-        let restricted = known
-            .filter(|known| only_restricts(known, &object))
-            .map(|_| object.clone());
+    /// Appends a change, which waits for a new list of each of `sources`.
+    pub(super) fn push(&mut self, key: ObjectKey, object: Option<Manifest>, sources: BTreeSet<WatchSource>) {
         self.last_ticket += 1;
-        let change = HeldChange {
-            is_initial: earlier.as_ref().map_or(is_initial, |one| one.is_initial),
-            ticket: earlier
-                .filter(|one| one.object.has_same_content(&object))
-                .map_or(self.last_ticket, |one| one.ticket),
-            object,
-        };
-        self.held.insert(key.clone(), change);
-        restricted
+        let lists = sources.into_iter().map(|source| (source, self.last_ticket));
+        self.back.awaited_lists.extend(lists);
+        self.back.changes.insert(key, object);
     }
 
-    /// Makes the next update wait for the changes that are held at the end of this batch.
-    pub(super) fn record_dependent_change(&mut self) {
-        self.has_dependent_change = true;
+    /// Forgets the deletion of an object that is not in use, unless an earlier batch creates it.
+    pub(super) fn discard(&mut self, key: &ObjectKey) {
+        if !self.front.changes.contains_key(key) {
+            self.back.changes.remove(key);
+        }
     }
 
-    /// Drops the change of an object that was deleted.
-    pub(super) fn remove(&mut self, key: &ObjectKey) {
-        self.held.remove(key);
+    /// Returns the last change of an object.
+    pub(super) fn get(&self, key: &ObjectKey) -> Option<&Option<Manifest>> {
+        self.back.changes.get(key).or(self.front.changes.get(key))
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.held.keys()
+    pub(super) fn get_mut(&mut self, key: &ObjectKey) -> Option<&mut Option<Manifest>> {
+        self.back.changes.get_mut(key).or(self.front.changes.get_mut(key))
     }
 
-    /// Whether an object from the first list of its source is held.
-    pub(super) fn holds_initial_objects(&self) -> bool {
-        self.held.values().any(|change| change.is_initial)
+    /// Returns the objects of `kind` that have a change.
+    pub(super) fn keys(&self, kind: Kind) -> impl Iterator<Item = &ObjectKey> {
+        self.front.keys(kind).chain(self.back.keys(kind))
     }
 
-    /// Whether other changes depend on held ones, and no list that these wait for has failed.
-    pub(super) fn expects_release(&self) -> bool {
-        let is_stuck = |list: &ListProgress| list.failures > 0 && list.completed < list.requested;
-        let is_awaited = |change: &HeldChange| change.ticket <= self.awaited_ticket;
-        self.held.values().any(is_awaited) && !self.policy_lists.values().any(is_stuck)
+    pub(super) fn is_empty(&self) -> bool {
+        self.front.changes.is_empty() && self.back.changes.is_empty()
+    }
+
+    /// Returns the arrival of the oldest change, as of the last [`Self::release`].
+    pub(super) fn waiting_since(&self) -> Option<Instant> {
+        self.front.waiting_since
     }
 
     /// Records the end of a list of `source` that has started after the request with `ticket`.
     pub(super) fn record_list(&mut self, source: &WatchSource, ticket: Ticket, outcome: ListOutcome) {
-        let Some(list) = self.policy_lists.get_mut(source) else {
-            return;
-        };
+        let list = self.policy_lists.entry(source.clone()).or_default();
+        let mut awaited = [&mut self.front.awaited_lists, &mut self.back.awaited_lists];
+        let is_awaited = awaited.iter().any(|lists| lists.contains_key(source));
         list.failures = match outcome {
             ListOutcome::Answered => 0,
-            _ => list.failures.saturating_add(u32::from(ticket > list.completed)),
+            _ => list.failures.saturating_add(u32::from(is_awaited)),
         };
         let has_given_up = outcome == ListOutcome::FailedWithoutPolicies && list.failures >= FAILED_LISTS_MAX;
         if outcome == ListOutcome::Answered || has_given_up {
-            list.completed = ticket;
+            for lists in &mut awaited {
+                lists.retain(|other, needed| other != source || *needed > ticket);
+            }
         }
     }
 
-    /// Returns the changes whose policies are known, and calls `request_list` for the lists that the others need. These are the
-    /// lists for an object's own namespace, and for those with a Gateway.
+    /// Returns the changes whose turn has come, and calls `request_list` for the lists that the others need.
     pub(super) fn release(
         &mut self,
-        objects: &Objects,
+        now: Instant,
         mut request_list: impl FnMut(&WatchSource, Ticket),
-    ) -> Vec<(ObjectKey, Manifest)> {
-        if std::mem::take(&mut self.has_dependent_change) {
-            self.awaited_ticket = self.last_ticket;
-        }
-        if self.held.is_empty() {
-            return Vec::new();
-        }
-        let held_gateways = self.held.keys().filter(|(kind, _)| *kind == Kind::Gateway);
-        let gateways = objects.iter(Kind::Gateway).map(|(name, _)| name);
-        let gateways: Vec<_> = gateways.chain(held_gateways.map(|(_, name)| name)).collect();
-        let mut waiting = BTreeSet::new();
-        for (source, list) in &mut self.policy_lists {
-            let has_gateway = gateways.iter().any(|name| source.covers(name));
-            let mut needed = list.requested;
-            for ((_, name), change) in &self.held {
-                if change.ticket > list.completed && (has_gateway || source.covers(name)) {
-                    waiting.insert(change.ticket);
-                    needed = needed.max(change.ticket);
-                }
-            }
-            if needed > list.requested {
-                list.requested = needed;
-                request_list(source, needed);
+    ) -> BTreeMap<ObjectKey, Option<Manifest>> {
+        for (source, &ticket) in &self.back.awaited_lists {
+            let list = self.policy_lists.entry(source.clone()).or_default();
+            if std::mem::replace(&mut list.requested, ticket) != ticket {
+                request_list(source, ticket);
             }
         }
-        let (held, released): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(&mut self.held)
+        if !self.back.changes.is_empty() || !self.back.awaited_lists.is_empty() {
+            self.back.waiting_since.get_or_insert(now);
+        }
+        // A list does not tell whether a policy changed before the front batch or after the back one, so both must apply with it.
+        let has_policy = Kind::POLICIES
             .into_iter()
-            .partition(|(_, change)| waiting.contains(&change.ticket));
-        self.held = held;
-        let released = released.into_iter();
-        released.map(|(key, change)| (key, change.object)).collect()
-    }
-}
-
-/// Whether the route `new` differs from `old` only in that it has fewer rules, or requires more `RoutePolicy` objects.
-fn only_restricts(old: &Manifest, new: &Manifest) -> bool {
-    let (mut old, mut new) = (old.to_value(), new.to_value());
-    let (Some(old_rules), Some(new_rules)) = (take_rules(&mut old), take_rules(&mut new)) else {
-        return false;
-    };
-    let mut remaining = old_rules.iter();
-    old["spec"] == new["spec"]
-        && old["metadata"]["annotations"] == new["metadata"]["annotations"]
-        && new_rules.iter().all(|(rule, required)| {
-            remaining
-                .any(|(known, earlier)| known == rule && earlier.iter().all(|one| required.contains(one)))
-        })
-}
-
-/// Removes the rules from `route`. Returns each without the filters that require a `RoutePolicy`, and those filters.
-fn take_rules(route: &mut Value) -> Option<Vec<(Value, Vec<Value>)>> {
-    let Value::Array(rules) = route.pointer_mut("/spec/rules")?.take() else {
-        return None;
-    };
-    let split = |mut rule: Value| {
-        let fields = rule.as_object_mut()?;
-        let filters = fields
-            .get("filters")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten();
-        let is_policy = |filter: &Value| filter["extensionRef"]["kind"] == Kind::RoutePolicy.resource().kind;
-        let (required, others): (Vec<_>, Vec<_>) = filters.cloned().partition(is_policy);
-        fields.insert("filters".to_owned(), others.into());
-        Some((rule, required))
-    };
-    rules.into_iter().map(split).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-    use weir_kubernetes::Name;
-
-    use super::super::Store;
-    use super::super::source::SourceEvent;
-    use super::*;
-
-    fn source(kind: Kind) -> WatchSource {
-        WatchSource {
-            kind,
-            namespace: None,
+            .any(|kind| self.back.keys(kind).next().is_some());
+        if self.front.awaited_lists.is_empty() && (has_policy || self.back.awaited_lists.is_empty()) {
+            self.front.append(std::mem::take(&mut self.back));
         }
-    }
-
-    /// Applies one batch, which stores the object `name` with `spec`.
-    fn apply(store: &mut Store, kind: Kind, name: &str, spec: &Value) {
-        let object = json!({"spec": spec}).into();
-        store.apply(
-            &source(kind),
-            SourceEvent::Applied(Name::new("shop", name), object),
-        );
-        store.release_routes(|_, _| {});
-    }
-
-    fn complete_list(store: &mut Store, ticket: Ticket) {
-        store.apply(&source(Kind::RoutePolicy), SourceEvent::Listed(Vec::new()));
-        store.apply(&source(Kind::RoutePolicy), SourceEvent::ListEnded(ticket));
-        store.release_routes(|_, _| {});
-    }
-
-    fn build_store() -> Store {
-        Store::new(
-            [Kind::HttpRoute, Kind::RoutePolicy, Kind::EndpointSlice]
-                .map(source)
-                .into(),
-        )
-    }
-
-    #[test]
-    fn an_update_waits_only_for_the_routes_that_it_may_depend_on() {
-        let mut store = build_store();
-        apply(&mut store, Kind::HttpRoute, "old", &json!({}));
-        complete_list(&mut store, 1);
-        apply(&mut store, Kind::HttpRoute, "replacement", &json!({}));
-        apply(&mut store, Kind::EndpointSlice, "cart", &json!({}));
-        assert!(!store.is_loading());
-        store.apply(
-            &source(Kind::HttpRoute),
-            SourceEvent::Deleted(Name::new("shop", "old")),
-        );
-        store.release_routes(|_, _| {});
-        apply(&mut store, Kind::HttpRoute, "later", &json!({}));
-        assert!(store.is_loading());
-        complete_list(&mut store, 2);
-        assert!(!store.is_loading());
-    }
-
-    #[test]
-    fn only_a_restriction_is_stored_before_the_list() {
-        let rule = |path: &str, policies: &[&str]| {
-            let filter = |name| json!({"extensionRef": {"kind": "RoutePolicy", "name": name}});
-            match policies {
-                [] => json!({"matches": path}),
-                _ => json!({"matches": path, "filters": policies.iter().map(filter).collect::<Value>()}),
-            }
-        };
-        let (open, protected) = (rule("/a", &[]), rule("/b", &["keys"]));
-        for (spec, is_stored) in [
-            (json!({"rules": [protected]}), true),
-            (json!({"rules": [rule("/a", &["keys"]), protected]}), true),
-            (json!({"rules": [open, rule("/b", &["staff", "keys"])]}), true),
-            (json!({"rules": [open, rule("/b", &[])]}), false),
-            (json!({"rules": [open, rule("/b", &["staff"])]}), false),
-            (json!({"rules": [rule("/c", &["keys"])]}), false),
-            (json!({"rules": [protected, open]}), false),
-            (json!({"rules": [protected], "hostnames": ["new.test"]}), false),
-        ] {
-            let mut store = build_store();
-            apply(
-                &mut store,
-                Kind::HttpRoute,
-                "a",
-                &json!({"rules": [open, protected]}),
-            );
-            complete_list(&mut store, 1);
-            apply(&mut store, Kind::HttpRoute, "a", &spec);
-            let objects = store.snapshot().objects;
-            let stored = objects.get(Kind::HttpRoute, &Name::new("shop", "a")).unwrap();
-            assert_eq!(stored.to_value()["spec"] == spec, is_stored, "{spec}");
+        if !self.front.awaited_lists.is_empty() {
+            return BTreeMap::new();
         }
+        std::mem::replace(&mut self.front, std::mem::take(&mut self.back)).changes
+    }
+}
+
+impl Batch {
+    fn keys(&self, kind: Kind) -> impl Iterator<Item = &ObjectKey> {
+        let keys = self.changes.range((kind, Name::default())..).map(|(key, _)| key);
+        keys.take_while(move |key| key.0 == kind)
+    }
+
+    fn append(&mut self, later: Self) {
+        self.changes.extend(later.changes);
+        self.awaited_lists.extend(later.awaited_lists);
+        self.waiting_since = self.waiting_since.or(later.waiting_since);
     }
 }

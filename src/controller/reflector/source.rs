@@ -52,7 +52,7 @@ impl WatchSource {
 
     /// Returns whether the objects protect routes that do not refer to them.
     pub(super) fn has_policies(&self) -> bool {
-        matches!(self.kind, Kind::LimitPolicy | Kind::RoutePolicy)
+        Kind::POLICIES.contains(&self.kind)
     }
 
     pub(super) fn covers(&self, name: &Name) -> bool {

@@ -117,6 +117,7 @@ impl Watcher {
                     outcome = self.watch(&version) => self.pause_after(outcome).await,
                     Ok(()) = list_requests.changed() => {
                         self.resource_version = None;
+                        self.backoff.reset();
                         continue;
                     }
                 },

@@ -28,6 +28,7 @@ const FAST_TEST_TIMING: Timing = Timing {
     change_batch_delay: Duration::from_millis(1),
     status_batch_delay: Duration::from_millis(20),
     initial_sync_timeout: WAIT_TIMEOUT,
+    stall_timeout: Duration::from_millis(200),
     watch_idle_timeout: Duration::from_secs(2),
     retry_min: Duration::from_millis(5),
     retry_delay_max: Duration::from_millis(50),
@@ -60,7 +61,7 @@ impl Node {
             sender.send_replace(objects);
             answer
         };
-        let handle = start_controller(options, referenced_secrets, on_objects).unwrap();
+        let handle = start_controller(options, referenced_secrets, |_, _, _| true, on_objects).unwrap();
         Self {
             handle,
             objects: seen,

@@ -60,7 +60,7 @@ async fn a_route_makes_the_node_look_for_a_new_policy_crd() {
 }
 
 #[tokio::test]
-async fn only_new_and_changed_routes_wait_while_policies_cannot_be_listed() {
+async fn routes_wait_and_are_reported_while_policies_cannot_be_listed() {
     for (policy, status) in [
         (Kind::RoutePolicy, 500),
         (Kind::RoutePolicy, 403),
@@ -81,17 +81,23 @@ async fn only_new_and_changed_routes_wait_while_policies_cannot_be_listed() {
             server.delete("HTTPRoute", &ApiName::new("shop", route));
         }
         server.put_object("EndpointSlice", "shop", "cart", json!({}));
-        wait_until("deletions and endpoints apply", || {
-            node.object_names(Kind::HttpRoute) == ["shop/a"]
-                && node.object_names(Kind::EndpointSlice) == ["shop/cart"]
+        wait_until("endpoints apply, and the deleted route is closed", || {
+            let is_closed = node
+                .objects
+                .borrow()
+                .is_closed(Kind::HttpRoute, &Name::new("shop", "b"));
+            is_closed && node.object_names(Kind::EndpointSlice) == ["shop/cart"]
         })
         .await;
+        assert!(node.handle.metrics().is_stalled());
+        assert_eq!(node.object_names(Kind::HttpRoute), ["shop/a", "shop/b"]);
         let served = node.objects.borrow().clone();
         let served = served.get(Kind::HttpRoute, &Name::new("shop", "a")).unwrap();
         assert_eq!(served.to_value()["spec"]["change"], 0);
         server.set_fault(kind, None);
         node.wait_for_sync(&server).await;
         assert!(!*was_exposed.borrow(), "{kind}, {status}");
+        assert!(!node.handle.metrics().is_stalled());
     }
 }
 

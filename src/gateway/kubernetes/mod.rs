@@ -25,7 +25,7 @@ use weir_config::{Config, ConfigErrors};
 use weir_controller::{ApiserverMetrics, ClientConfig, Handle, LeaderOptions, Timing, start_controller};
 use weir_core::SyncMode;
 use weir_core::decide::Limiter;
-use weir_kubernetes::{Objects, Translation, references, translate};
+use weir_kubernetes::{Kind, Manifest, Name, Objects, Translation, is_managed, references, translate};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
@@ -83,8 +83,10 @@ impl KubernetesStatus {
                 why: first.message,
             }
         });
-        forbidden.into_iter().chain(unenforced)
+        let stalled = self.metrics.is_stalled().then_some(Problem::KubernetesStalled);
+        forbidden.into_iter().chain(stalled).chain(unenforced)
     }
+
     /// Returns whether a translated configuration has been applied at least once.
     pub(super) fn has_applied_translation(&self) -> bool {
         self.state.has_applied_translation.load(Ordering::Acquire)
@@ -212,8 +214,12 @@ impl KubernetesWatcher {
             timing: Timing::default(),
         };
         let controller_state = Arc::clone(&state);
+        let options = initial.clone();
+        let managed = move |objects: &Objects, key: &(Kind, Name), object: &Manifest| {
+            is_managed(objects, key, object, &options)
+        };
         let referenced = move |objects: &Objects| references(objects, &initial);
-        let handle = start_controller(settings, referenced, move |objects| {
+        let handle = start_controller(settings, referenced, managed, move |objects| {
             let mut current = controller_options(&controller_state.file_config.load(), &namespace);
             current.node_config = Some(controller_state.file_config.load_full());
             current.now = rfc3339(wall_clock());

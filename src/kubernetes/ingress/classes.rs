@@ -17,14 +17,14 @@ pub(crate) const REPLACEABLE_CONTROLLERS: [(&str, &str); 2] = [
 pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 
 /// The IngressClasses that Weir manages, each with the controller that Weir emulates for it.
-pub(super) struct ManagedIngressClasses {
+pub(crate) struct ManagedIngressClasses {
     controller_by_class: BTreeMap<String, &'static str>,
     /// The controller for Ingresses without a class.
     default_controller: Option<&'static str>,
 }
 
 impl ManagedIngressClasses {
-    pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
+    pub(crate) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let mut others = REPLACEABLE_CONTROLLERS.to_vec();
         others.retain(|(name, _)| options.take_over.contains(*name));
         let by_name = others.iter().map(|(name, _)| ((*name).to_owned(), *name));
@@ -51,7 +51,7 @@ impl ManagedIngressClasses {
     }
 
     /// Returns the controller that Weir emulates for `class`, or `None` if Weir does not manage the class.
-    pub(super) fn emulated_controller(&self, class: Option<&str>) -> Option<&'static str> {
+    pub(crate) fn emulated_controller(&self, class: Option<&str>) -> Option<&'static str> {
         class.map_or(self.default_controller, |class| {
             self.controller_by_class.get(class).copied()
         })

@@ -33,7 +33,7 @@ mod routes;
 mod settings;
 mod tls;
 
-pub(crate) use classes::{DEFAULT_CLASS_ANNOTATION, REPLACEABLE_CONTROLLERS};
+pub(crate) use classes::{DEFAULT_CLASS_ANNOTATION, ManagedIngressClasses, REPLACEABLE_CONTROLLERS};
 pub(crate) use ingresses::Ingresses;
 pub(crate) use nginx::{PREFIX as NGINX_PREFIX, settings_backup_json};
 pub(crate) use review::{IngressReview, review_ingresses};

@@ -1,6 +1,6 @@
 //! The set of all known objects, indexed by kind and name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::de::DeserializeOwned;
@@ -59,6 +59,8 @@ pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Objects {
     by_kind: BTreeMap<Kind, BTreeMap<Name, Manifest>>,
+    /// The objects that were deleted, and keep their requests until earlier changes have applied.
+    closed: BTreeSet<ObjectKey>,
     /// Whether the objects are the input of `weir check`, which may lack objects that the cluster has.
     is_partial: bool,
     /// Whether the node could not list the `RoutePolicy` objects, so that some may be missing.
@@ -68,12 +70,29 @@ pub struct Objects {
 impl Objects {
     /// Inserts an object, replacing any with the same kind and name.
     pub fn insert(&mut self, kind: Kind, name: Name, object: Manifest) {
-        self.by_kind.entry(kind).or_default().insert(name, object);
+        let key = (kind, name);
+        self.closed.remove(&key);
+        self.by_kind.entry(kind).or_default().insert(key.1, object);
     }
 
     /// Removes an object and returns it.
     pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
+        self.closed.remove(&(kind, name.clone()));
         self.by_kind.get_mut(&kind)?.remove(name)
+    }
+
+    /// Ends the access that a deleted object gives, without passing its requests to other routes. Returns whether anything changed.
+    pub fn close(&mut self, kind: Kind, name: Name) -> bool {
+        match kind {
+            Kind::EndpointSlice | Kind::ReferenceGrant => self.remove(kind, &name).is_some(),
+            _ => self.get(kind, &name).is_some() && self.closed.insert((kind, name)),
+        }
+    }
+
+    /// Whether [`Self::close`] was called for the stored version of an object.
+    #[must_use]
+    pub fn is_closed(&self, kind: Kind, name: &Name) -> bool {
+        !self.closed.is_empty() && self.closed.contains(&(kind, name.clone()))
     }
 
     /// Returns all objects of `kind`, sorted by name.

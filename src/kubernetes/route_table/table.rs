@@ -11,7 +11,8 @@ use crate::document::{put_unless_empty, section_of};
 use crate::gateway_api::{Gateway, Listener};
 use crate::kong::{KongConfig, merge_plugin_settings};
 use crate::options::Options;
-use crate::resources::{Hostname, Kind, Name, origin};
+use crate::resources::spec::route::ParentRef;
+use crate::resources::{Hostname, Kind, Name, Objects, origin};
 use crate::route_model::{Action, Match, Route};
 use crate::validation::{closed_route, placeholder_route};
 
@@ -106,6 +107,28 @@ impl RouteTable<'_> {
             }
         }
         closed
+    }
+
+    /// Closes the routes that were deleted, or whose parents all were, but that are still in `objects`.
+    pub(crate) fn close_deleted_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
+        for one in &mut self.routes {
+            let Some((index, _)) = one.source_rule else {
+                continue;
+            };
+            let route = &routes[index];
+            let is_deleted = |parent: &ParentRef| {
+                let kind = if parent.kind == "ListenerSet" {
+                    Kind::ListenerSet
+                } else {
+                    Kind::Gateway
+                };
+                let namespace = parent.namespace.as_ref().unwrap_or(&route.name.namespace);
+                objects.is_closed(kind, &Name::new(namespace, &parent.name))
+            };
+            if objects.is_closed(route.kind, route.name) || route.parents.iter().all(is_deleted) {
+                one.policy_error = Some("it was deleted".to_owned());
+            }
+        }
     }
 
     /// Returns the names of the proxy listeners of some Gateways. `is_selected` takes the index of a Gateway.

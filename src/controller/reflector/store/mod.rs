@@ -2,14 +2,19 @@
 //!
 //! A lost watch never removes anything. An object is removed only if the API server says that it is gone: by an event, by a
 //! complete list without it, or because the resource type no longer exists.
+//!
+//! - `ordering`: decides which changes wait in the route gate.
+
+mod ordering;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use super::reference_tracker::{ObjectKey, ReferenceTracker};
-use super::route_gate::{ListOutcome, RouteGate, Ticket};
+use super::route_gate::{ListOutcome, RouteGate};
 use super::source::{FetchRequest, SourceEvent, WatchSource};
+pub(crate) use ordering::IsManagedFn;
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type FindReferences<'r> = &'r dyn Fn(&Objects) -> BTreeSet<ObjectKey>;
@@ -65,7 +70,6 @@ pub(crate) struct SnapshotMeta {
 }
 
 /// The in-memory store of all watched objects.
-#[derive(Debug, Default)]
 pub(crate) struct Store {
     objects: Objects,
     revision: u64,
@@ -78,6 +82,9 @@ pub(crate) struct Store {
     /// Required sources, and those of `RoutePolicy` objects, whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
     route_gate: RouteGate,
+    is_managed: IsManagedFn,
+    /// The objects from the first list of their source that wait in the gate.
+    queued_initial_objects: BTreeSet<ObjectKey>,
     reference_tracker: ReferenceTracker,
     references_are_stale: bool,
     /// Whether the store was ever synced. After that, a new reference no longer affects the sync state.
@@ -85,14 +92,22 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn new(sources: BTreeSet<WatchSource>) -> Self {
-        let route_gate = RouteGate::new(&sources);
+    pub(crate) fn new(sources: BTreeSet<WatchSource>, is_managed: IsManagedFn) -> Self {
         let unlisted = sources.into_iter().map(|one| (one, SourceState::Unlisted));
         Self {
-            route_gate,
+            objects: Objects::default(),
+            revision: 0,
+            spec_generation: 0,
             sources: unlisted.collect(),
+            is_initial_sync_over: false,
+            has_loaded_cache: false,
+            forbidden: BTreeSet::new(),
+            route_gate: RouteGate::default(),
+            is_managed,
+            queued_initial_objects: BTreeSet::new(),
+            reference_tracker: ReferenceTracker::default(),
             references_are_stale: true,
-            ..Self::default()
+            was_ever_synced: false,
         }
     }
 
@@ -111,7 +126,6 @@ impl Store {
             }
             _ => {}
         }
-        let generation = self.spec_generation;
         let state = match change {
             SourceEvent::Listed(_) if source.kind.is_loaded_only_if_referenced() => {
                 self.reference_tracker
@@ -158,11 +172,11 @@ impl Store {
                 SourceState::Watching
             }
             SourceEvent::Applied(name, object) => {
-                self.put_or_hold((source.kind, name), object, false);
+                self.submit(source, (source.kind, name), Some(object));
                 state
             }
             SourceEvent::Deleted(name) => {
-                self.remove(source.kind, &name);
+                self.submit(source, (source.kind, name.clone()), None);
                 // A fetch that is in flight may still return the deleted object, so fetch it again.
                 self.reference_tracker.invalidate(&(source.kind, name));
                 state
@@ -174,10 +188,6 @@ impl Store {
             SourceEvent::Forbidden => SourceState::Forbidden,
         };
         self.sources.insert(source.clone(), state);
-        // Endpoints change all the time, and suit every version of a route.
-        if self.spec_generation != generation && source.kind != Kind::EndpointSlice {
-            self.route_gate.record_dependent_change();
-        }
         self.update_route_policy_state();
     }
 
@@ -192,8 +202,10 @@ impl Store {
         match state {
             // A node that was never allowed to list the policies serves without them.
             SourceState::Watching | SourceState::Forbidden => ListOutcome::Answered,
+            // A namespace that is being deleted loses Weir's role, and must not block the others.
+            _ if self.forbidden.contains(source) && !self.has_routes(source) => ListOutcome::Answered,
             _ if self.has_objects(source) => ListOutcome::Failed,
-            // So does one that knows of none, such as after the CRD was installed without a change of its role.
+            // The node knows of no policy, such as after the CRD was installed without a change of its role.
             _ if self.forbidden.contains(source) => ListOutcome::Answered,
             _ => ListOutcome::FailedWithoutPolicies,
         }
@@ -212,7 +224,7 @@ impl Store {
         }
     }
 
-    /// Stops waiting for the initial lists. Unlisted sources and held routes are filled from `cache`, and forbidden kinds that
+    /// Stops waiting for the initial lists. Unlisted sources and queued routes are filled from `cache`, and forbidden kinds that
     /// are not required are skipped.
     pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: FindReferences<'_>) {
         self.is_initial_sync_over = true;
@@ -226,11 +238,7 @@ impl Store {
                 }
             }
         }
-        for (kind, name) in self.route_gate.keys().cloned().collect::<Vec<_>>() {
-            if let (None, Some(object)) = (self.objects.get(kind, &name), cache.get(kind, &name)) {
-                self.put(kind, name, object.clone());
-            }
-        }
+        self.fill_queued_kinds_from(cache);
         // A cache file from an earlier Weir version also contains unreferenced objects.
         self.update_references(references);
         let never_fetched: Vec<_> = self.reference_tracker.never_fetched().cloned().collect();
@@ -241,15 +249,7 @@ impl Store {
         }
     }
 
-    /// Stores the held routes whose policies are known, and calls `request_list` for the lists that the others wait for. Call it
-    /// after each batch of changes.
-    pub(crate) fn release_routes(&mut self, request_list: impl FnMut(&WatchSource, Ticket)) {
-        for ((kind, name), object) in self.route_gate.release(&self.objects, request_list) {
-            self.put(kind, name, object);
-        }
-    }
-
-    /// Returns the referenced objects that must be fetched now. Call it after [`Self::release_routes`], before [`Self::meta`].
+    /// Returns the referenced objects that must be fetched now. Call it after [`Self::release_changes`], before [`Self::meta`].
     pub(crate) fn start_fetches(&mut self, references: FindReferences<'_>) -> Vec<FetchRequest> {
         self.update_references(references);
         self.was_ever_synced |= self.sync_state() == SyncState::Synced;
@@ -278,9 +278,9 @@ impl Store {
         }
     }
 
-    /// Returns whether a newly referenced object, or the policies of a held route, are still being loaded.
+    /// Returns whether a newly referenced object is still being loaded.
     pub(crate) fn is_loading(&self) -> bool {
-        self.reference_tracker.is_loading() || self.route_gate.expects_release()
+        self.reference_tracker.is_loading()
     }
 
     /// Returns whether the initial sync has completed or timed out.
@@ -319,7 +319,7 @@ impl Store {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
             self.was_ever_synced
-                || (!self.route_gate.holds_initial_objects()
+                || (self.queued_initial_objects.is_empty()
                     && self.reference_tracker.keys_blocking_startup().all(is_unavailable))
         };
         let is_forbidden = |source: &WatchSource| source.is_required() && self.forbidden.contains(source);
@@ -355,29 +355,23 @@ impl Store {
         SnapshotMeta {
             revision: self.revision,
             sync_state,
-            is_up_to_date: sync_state == SyncState::Synced && self.sources.iter().all(is_known),
+            is_up_to_date: sync_state == SyncState::Synced
+                && self.sources.iter().all(is_known)
+                && self.queued_initial_objects.is_empty()
+                && !self.has_queued_parents(),
         }
     }
 
     fn replace_source_objects(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
         let known = self.objects.iter(source.kind).map(|(name, _)| name);
-        let held = self.route_gate.keys().filter(|(kind, _)| *kind == source.kind);
-        let known = known.chain(held.map(|(_, name)| name));
+        let known = known.chain(self.route_gate.keys(source.kind).map(|(_, name)| name));
         let gone = known.filter(|name| source.covers(name) && !listed.contains(name));
         for name in gone.cloned().collect::<Vec<_>>() {
-            self.remove(source.kind, &name);
+            self.submit(source, (source.kind, name), None);
         }
-        let is_initial = self.sources.get(source).is_some_and(|state| !state.is_listed());
         for (name, object) in objects {
-            self.put_or_hold((source.kind, name), object, is_initial);
-        }
-    }
-
-    fn put_or_hold(&mut self, key: ObjectKey, object: Manifest, is_initial: bool) {
-        let known = self.objects.get(key.0, &key.1);
-        if let Some(object) = self.route_gate.hold(&key, object, known, is_initial) {
-            self.put(key.0, key.1, object);
+            self.submit(source, (source.kind, name), Some(object));
         }
     }
 
@@ -397,7 +391,6 @@ impl Store {
     }
 
     fn remove(&mut self, kind: Kind, name: &Name) {
-        self.route_gate.remove(&(kind, name.clone()));
         if self.objects.remove(kind, name).is_some() {
             self.references_are_stale |= kind.affects_references();
             self.spec_generation += 1;
@@ -421,6 +414,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::clock::now;
+    use crate::reflector::route_gate::Ticket;
     use crate::reflector::source::normalize;
 
     fn build_object(name: &str, version: u32) -> (Name, Manifest) {
@@ -437,7 +432,10 @@ mod tests {
     }
 
     fn build_store(kinds: &[Kind]) -> Store {
-        Store::new(kinds.iter().map(|kind| build_watch_source(*kind)).collect())
+        Store::new(
+            kinds.iter().map(|kind| build_watch_source(*kind)).collect(),
+            Box::new(|_, _, _| true),
+        )
     }
 
     fn stored_object_names(store: &Store) -> Vec<String> {
@@ -471,7 +469,7 @@ mod tests {
             namespace: Some(namespace.to_owned()),
         };
         let (shop, other) = (within("shop"), within("other"));
-        let mut store = Store::new([shop.clone(), other.clone()].into());
+        let mut store = Store::new([shop.clone(), other.clone()].into(), Box::new(|_, _, _| true));
         store.apply(
             &shop,
             SourceEvent::Listed(vec![build_object("a", 1), build_object("b", 1)]),
@@ -550,7 +548,7 @@ mod tests {
             );
             store.apply(&build_watch_source(kind), SourceEvent::Listed(Vec::new()));
             store.apply(&build_watch_source(kind), SourceEvent::ListEnded(Ticket::MAX));
-            store.release_routes(|_, _| {});
+            store.release_changes(now(), |_, _| {});
             assert_eq!(
                 (store.meta().sync_state, store.forbidden()),
                 (SyncState::Synced, [].into())
