@@ -6,8 +6,8 @@ use weir_config::document::Item;
 use super::filters;
 use crate::backend::{BackendResolver, RetryPolicy, Upstream};
 use crate::resources::spec::route::{BackendRef, Filter, Retry, Timeouts};
-use crate::resources::{Kind, Name, Problem, unsupported};
-use crate::route_model::{Action, Backend, WEIGHT_MAX};
+use crate::resources::{Kind, Name, ObjectReference, Problem, unsupported};
+use crate::route_model::{Action, Backend, Guard, WEIGHT_MAX};
 
 /// The maximum number of backends of a rule.
 const RULE_BACKENDS_MAX: usize = 64;
@@ -108,17 +108,13 @@ impl Action {
             let upstream = context.resolve_upstream(&spec.backend_ref, unresolved);
             self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
         } else if let ("ExtensionRef", Some(reference)) = (kind, &filter.extension_ref) {
-            let is_kind = |kind: Kind| {
-                let resource = kind.resource();
-                reference.group == resource.group && reference.kind.as_deref() == Some(resource.kind)
-            };
-            if is_kind(Kind::RoutePolicy) {
-                self.route_policy_names.push(reference.name.clone());
-            } else if is_kind(Kind::KongPlugin) {
-                self.kong_plugin_names.push(reference.name.clone());
-            } else {
-                unresolved.push(Problem::new("InvalidKind", UNKNOWN_EXTENSION_MESSAGE));
-                return Err(unsupported(UNKNOWN_EXTENSION_MESSAGE));
+            match extension_guard(reference) {
+                Guard::RoutePolicy(name) => self.route_policy_names.push(name),
+                Guard::KongPlugin(name) => self.kong_plugin_names.push(name),
+                Guard::Service(_) | Guard::Unknown => {
+                    unresolved.push(Problem::new("InvalidKind", UNKNOWN_EXTENSION_MESSAGE));
+                    return Err(unsupported(UNKNOWN_EXTENSION_MESSAGE));
+                }
             }
         } else {
             let message = format!("filter type {} is not supported", filter.r#type);
@@ -139,6 +135,33 @@ impl RuleContext<'_> {
         let from = (self.kind, &*self.route.namespace);
         let upstream = self.resolver.resolve_upstream(reference, from);
         upstream.map_err(|problem| unresolved.push(problem)).ok()
+    }
+}
+
+/// Returns the parts of a rule in `namespace` that may restrict access, whether or not they are valid.
+pub(super) fn guards(filters: &[Filter], backends: &[BackendRef], namespace: &str) -> Vec<Guard> {
+    let filters = filters.iter().chain(backends.iter().flat_map(|one| &one.filters));
+    let of_filters = filters.filter_map(|filter| match &filter.extension_ref {
+        Some(reference) => Some(extension_guard(reference)),
+        None => (filter.r#type == "ExternalAuth").then_some(Guard::Unknown),
+    });
+    let services = backends
+        .iter()
+        .map(|one| Guard::Service(one.backend.target_name(namespace)));
+    of_filters.chain(services).collect()
+}
+
+fn extension_guard(reference: &ObjectReference) -> Guard {
+    let is_kind = |kind: Kind| {
+        let resource = kind.resource();
+        reference.group == resource.group && reference.kind.as_deref() == Some(resource.kind)
+    };
+    if is_kind(Kind::RoutePolicy) {
+        Guard::RoutePolicy(reference.name.clone())
+    } else if is_kind(Kind::KongPlugin) {
+        Guard::KongPlugin(reference.name.clone())
+    } else {
+        Guard::Unknown
     }
 }
 

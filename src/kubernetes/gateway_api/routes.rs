@@ -2,19 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::actions::RuleContext;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::actions::{RuleContext, guards};
 use crate::backend::BackendResolver;
 use crate::kong;
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, Retry, RouteSpec, Timeouts};
 use crate::resources::{
-    Hostname, Kind, Lenient, Objects, ParsedObject, Problem, is_alphanumeric_or, origin, unsupported,
+    Hostname, Kind, Lenient, Manifest, Objects, ParsedObject, Problem, is_alphanumeric_or, origin,
+    unsupported,
 };
-use crate::route_model::{Action, Match, Route, Rule, validate_rules};
+use crate::route_model::{Action, Guard, Match, Route, Rule, validate_rules};
 
 /// The fields that the rules of `HTTPRoute`s and `GRPCRoute`s have in common.
 struct RuleParts<'r> {
     name: Option<&'r str>,
-    matches: Result<Vec<Match>, Problem>,
+    matches: Vec<Match>,
     filters: &'r [Filter],
     backends: &'r [BackendRef],
     timeouts: Timeouts,
@@ -29,28 +33,40 @@ pub(crate) fn read_routes<'o>(
 ) -> Vec<Route<'o>> {
     let mut routes = Vec::new();
     for object in objects.parse_each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
-        routes.push(read_route(Kind::HttpRoute, object, backends, |rule| RuleParts {
-            name: rule.name.as_deref(),
-            matches: rule.matches.iter().map(Match::from_http).collect(),
-            filters: &rule.filters,
-            backends: &rule.backend_refs,
-            timeouts: rule.timeouts.clone(),
-            retry: rule.retry.as_ref(),
+        routes.push(read_route(Kind::HttpRoute, object, backends, |rule, problems| {
+            RuleParts {
+                name: rule.name.as_deref(),
+                matches: rule
+                    .matches
+                    .iter()
+                    .map(|one| Match::from_http(one, problems))
+                    .collect(),
+                filters: &rule.filters,
+                backends: &rule.backend_refs,
+                timeouts: rule.timeouts.clone(),
+                retry: rule.retry.as_ref(),
+            }
         }));
     }
     for object in objects.parse_each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
-        routes.push(read_route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
-            name: rule.name.as_deref(),
-            matches: rule.matches.iter().map(Match::from_grpc).collect(),
-            filters: &rule.filters,
-            backends: &rule.backend_refs,
-            // A GRPCRoute has no timeouts. The client sets the deadline of each call, and a default timeout must not shorten
-            // it.
-            timeouts: Timeouts {
-                request: Some("0s".to_owned()),
-                backend_request: None,
-            },
-            retry: None,
+        routes.push(read_route(Kind::GrpcRoute, object, backends, |rule, problems| {
+            RuleParts {
+                name: rule.name.as_deref(),
+                matches: rule
+                    .matches
+                    .iter()
+                    .map(|one| Match::from_grpc(one, problems))
+                    .collect(),
+                filters: &rule.filters,
+                backends: &rule.backend_refs,
+                // A GRPCRoute has no timeouts. The client sets the deadline of each call, and a default timeout must not shorten
+                // it.
+                timeouts: Timeouts {
+                    request: Some("0s".to_owned()),
+                    backend_request: None,
+                },
+                retry: None,
+            }
         }));
     }
     routes.sort_by_cached_key(|route| (route.metadata.creation_timestamp.clone(), route.name, route.kind));
@@ -58,11 +74,11 @@ pub(crate) fn read_routes<'o>(
     routes
 }
 
-fn read_route<'o, R: Default + Clone>(
+fn read_route<'o, R: Default + Clone + DeserializeOwned>(
     kind: Kind,
     object: ParsedObject<'o, RouteSpec<R>>,
     backends: BackendResolver<'_>,
-    parts: impl Fn(&R) -> RuleParts<'_>,
+    parts: impl for<'r> Fn(&'r R, &mut Vec<Problem>) -> RuleParts<'r>,
 ) -> Route<'o> {
     let origin = origin(kind, object.name);
     let context = RuleContext {
@@ -79,13 +95,30 @@ fn read_route<'o, R: Default + Clone>(
     for (index, part) in written.iter().enumerate() {
         let mut rule = match part {
             Lenient::Valid(rule) => {
-                let parts = parts(rule);
+                let mut problems = Vec::new();
+                let parts = parts(rule, &mut problems);
                 let referred = parts.backends.iter();
                 services.extend(referred.map(|one| one.backend.target_name(&object.name.namespace)));
-                read_rule(&parts, context, &mut unresolved)
+                read_rule(parts, problems.into_iter().next(), context, &mut unresolved)
             }
-            // The matches of an unreadable rule are unknown.
-            Lenient::Invalid(error) => invalid_rule(Vec::new(), context, unsupported(error.as_str())),
+            Lenient::Invalid(error) => {
+                let source = backends
+                    .keychain
+                    .objects
+                    .get(kind, object.name)
+                    .map(Manifest::to_value);
+                let (readable, guard) =
+                    readable_fields::<R>(&source.unwrap_or_default()["spec"]["rules"][index]);
+                let problem = Some(unsupported(error.as_str()));
+                let mut rule = read_rule(
+                    parts(&readable, &mut Vec::new()),
+                    problem,
+                    context,
+                    &mut unresolved,
+                );
+                rule.guards.extend(guard);
+                rule
+            }
         };
         // A numeric name could collide with the index that labels another rule.
         let is_name =
@@ -100,6 +133,8 @@ fn read_route<'o, R: Default + Clone>(
         [] => vec![Hostname::Any],
         named => named.iter().filter_map(|text| Hostname::parse(text)).collect(),
     };
+    let mut invalid_hostnames = object.spec.hostnames;
+    invalid_hostnames.retain(|text| Hostname::parse(text).is_none());
     let mut route = Route {
         kind,
         name: object.name,
@@ -107,6 +142,7 @@ fn read_route<'o, R: Default + Clone>(
         status: object.status,
         parents: object.spec.parent_refs,
         hostnames,
+        invalid_hostnames,
         host_ranks: BTreeMap::new(),
         rules,
         unresolved_ref: unresolved.into_iter().next(),
@@ -117,15 +153,33 @@ fn read_route<'o, R: Default + Clone>(
     route
 }
 
-fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut Vec<Problem>) -> Rule {
-    let mut matches = match &parts.matches {
-        Ok(matches) => matches.clone(),
-        Err(problem) => return invalid_rule(Vec::new(), context, problem.clone()),
-    };
-    if matches.is_empty() {
-        matches.push(Match::default());
-    }
+/// Returns the fields of an unreadable rule that can be read, and a guard if its filters cannot.
+fn readable_fields<R: Default + DeserializeOwned>(rule: &Value) -> (R, Option<Guard>) {
+    let mut fields = rule.as_object().cloned().unwrap_or_default();
+    fields.retain(|key, value| R::deserialize(json!({key: value})).is_ok());
+    let guard = (!rule["filters"].is_null() && !fields.contains_key("filters")).then_some(Guard::Unknown);
+    (R::deserialize(Value::Object(fields)).unwrap_or_default(), guard)
+}
+
+/// Reads a rule, which is omitted if its matches have a problem.
+fn read_rule(
+    parts: RuleParts<'_>,
+    match_problem: Option<Problem>,
+    context: RuleContext<'_>,
+    unresolved: &mut Vec<Problem>,
+) -> Rule {
     let (filters, backends) = (parts.filters, parts.backends);
+    let label = parts.name.unwrap_or_default().to_owned();
+    let mut rule = Rule::new(label, parts.matches, Action::error(context.no_backend_status()));
+    if rule.matches.is_empty() {
+        rule.matches.push(Match::default());
+    }
+    rule.guards = guards(filters, backends, &context.route.namespace);
+    if let Some(problem) = match_problem {
+        rule.reject(problem);
+        rule.omit_matches();
+        return rule;
+    }
     match Action::read(
         filters,
         backends,
@@ -134,14 +188,8 @@ fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut V
         context,
         unresolved,
     ) {
-        Ok(action) => Rule::new(parts.name.unwrap_or_default().to_owned(), matches, action),
-        Err(problem) => invalid_rule(matches, context, problem),
+        Ok(action) => rule.action = action,
+        Err(problem) => rule.reject(problem),
     }
-}
-
-fn invalid_rule(matches: Vec<Match>, context: RuleContext<'_>, problem: Problem) -> Rule {
-    Rule {
-        problem: Some(problem),
-        ..Rule::new(String::new(), matches, Action::error(context.no_backend_status()))
-    }
+    rule
 }

@@ -32,7 +32,7 @@ const ESCAPED_SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a req
 pub(crate) struct Ingresses<'o> {
     pub(super) all: Vec<Ingress<'o>>,
     pub(super) tenancy: HostSharingPolicy,
-    restrictions: RestrictingPluginLookup,
+    pub(crate) restrictions: RestrictingPluginLookup,
 }
 
 impl<'o> Ingresses<'o> {
@@ -175,10 +175,23 @@ impl<'o> Ingresses<'o> {
                 ingress.report_passthrough(path, diagnostics);
                 let canary = path.path.and_then(|one| path.host.canary(one));
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
-                match ingress.build_route(path, backends, &parent) {
+                let service = path.backend.and_then(|backend| backend.service.as_ref());
+                let service = service.map(|one| Name::new(&ingress.object.name.namespace, &one.name));
+                let is_protected = ingress.may_restrict_access()
+                    || limits.has_deny_list(Kind::Ingress, ingress.object.name, Some(&path.label))
+                    || service.is_some_and(|name| {
+                        limits.has_deny_list(Kind::Service, &name, None)
+                            || self
+                                .restrictions
+                                .is_service_restricted(&name, backends.keychain.objects)
+                    });
+                match ingress.build_route(path, is_protected, backends, &parent) {
                     Ok((matched, route)) => {
                         let claim = PathPrecedence::new(ingress, path, &matched);
                         add(path.source(), ingress.path_sort_key(path), claim, route);
+                    }
+                    Err(problem) if is_protected => {
+                        diagnostics.warn_unenforced(ingress.key(), problem.message)
                     }
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }

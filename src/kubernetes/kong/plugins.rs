@@ -341,6 +341,12 @@ impl RestrictingPluginLookup {
         self.any_restricts(&plugins.resolve_service_plugins(name, objects, grants, &mut Vec::new()))
     }
 
+    /// Whether the plugin `name` in a filter of `referrer` is missing, or may limit or restrict requests.
+    pub(crate) fn is_filter_restricting(&self, referrer: &ObjectKey, name: &str) -> bool {
+        let Self { plugins, grants } = self;
+        self.any_restricts(&plugins.resolve_plugin_names(referrer, name, grants, &mut Vec::new()))
+    }
+
     fn any_restricts(&self, references: &[PluginRef]) -> bool {
         references.iter().any(|reference| match reference {
             Ok(key) => self.plugins.may_restrict_requests(key),

@@ -34,13 +34,14 @@ pub(crate) fn apply_route_annotations(route: &mut Route<'_>) {
     for (key, value) in &own {
         route.warnings.extend(annotation_warning(key, value, is_ingress));
     }
-    let hosts = route_hosts(&own, &route.hostnames, &mut route.warnings).map(|hosts| route.hostnames = hosts);
+    let hosts = apply_hosts(&own, &mut route.hostnames, &mut route.warnings);
     let is = |key, value: &str| own.get(key).is_some_and(|text| text.eq_ignore_ascii_case(value));
     for rule in &mut route.rules {
         let narrow = |()| narrow_matches(&own, &rule.matches, &origin);
         match hosts.clone().and_then(narrow) {
             Ok(matches) => rule.matches = matches,
             Err(problem) => {
+                rule.invalid_matches.extend(ranked_matches(&own, &rule.matches));
                 rule.action = Action::error(UNAVAILABLE_STATUS);
                 rule.problem = Some(unsupported(format!("{problem}; requests are rejected with 503")));
                 continue;
@@ -91,13 +92,13 @@ fn annotation_warning(key: &str, value: &str, is_ingress: bool) -> Option<String
     Some(format!("`{PREFIX}{key}` {effect}"))
 }
 
-/// Applies `host-aliases` and `snis` to the hostnames of a route.
-fn route_hosts(
+/// Applies `host-aliases` and `snis` to the hostnames of a route. Valid aliases apply even if `snis` is invalid.
+fn apply_hosts(
     annotations: &Annotations<'_>,
-    own: &[Hostname],
+    own: &mut Vec<Hostname>,
     notes: &mut Vec<String>,
-) -> Result<Vec<Hostname>, String> {
-    let mut hosts = own.to_vec();
+) -> Result<(), String> {
+    let mut hosts = own.clone();
     if let Some(aliases) = annotations.get("host-aliases") {
         // As in Kong, a route without hosts then matches only its aliases.
         hosts.retain(|host| *host != Hostname::Any);
@@ -112,6 +113,7 @@ fn route_hosts(
         if hosts.is_empty() {
             return Err(format!("`{PREFIX}host-aliases` has no valid hostname"));
         }
+        own.clone_from(&hosts);
     }
     if let Some(names) = annotations.get("snis") {
         let read =
@@ -124,7 +126,22 @@ fn route_hosts(
             return Err(format!("`{PREFIX}snis` matches none of the route's hostnames"));
         }
     }
-    Ok(hosts)
+    *own = hosts;
+    Ok(())
+}
+
+/// Returns `own` with the precedence that `methods` and `headers.*` would give, for any value of those headers.
+fn ranked_matches(annotations: &Annotations<'_>, own: &[Match]) -> Vec<Match> {
+    let methods = annotations.get("methods");
+    let mut matches = methods.map_or_else(|| own.to_vec(), |methods| restrict_to_methods(own, methods));
+    for name in annotations.keys().filter_map(|key| key.strip_prefix("headers.")) {
+        for one in &mut matches {
+            one.headers
+                .entry(name.to_ascii_lowercase())
+                .or_insert_with(ValueMatch::any);
+        }
+    }
+    matches
 }
 
 /// Intersects the matches of a rule with `methods` and `headers.*`.

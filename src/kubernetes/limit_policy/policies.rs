@@ -59,6 +59,15 @@ impl<'o> LimitPolicies<'o> {
         self.policies.is_empty()
     }
 
+    /// Whether a policy with an enforced `deny` list targets an object, or its section `label`.
+    pub(crate) fn has_deny_list(&self, kind: Kind, name: &Name, label: Option<&str>) -> bool {
+        let sections = [None, label].into_iter();
+        let targets = sections.flat_map(|section| self.targets.for_target(kind, name, section));
+        let rules = targets.flat_map(|(policy, _)| &self.policies[policy].rules);
+        let mut rules = rules.filter_map(|rule| rule.rule_config.as_ref());
+        rules.any(|rule| rule.get("deny").is_some() && is_enforcing(rule))
+    }
+
     /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);

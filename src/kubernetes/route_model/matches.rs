@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use weir_config::Origin;
 use weir_config::document::Item;
 use weir_config::request::path::{EscapedSlashes, normalize};
+use weir_config::{Origin, Pattern, required_prefix};
 
 use crate::document::{put_unless_empty, section_of};
 use crate::resources::spec::route::{GrpcMatch, HeaderOrQueryParam, HttpMatch};
@@ -33,6 +33,15 @@ pub(crate) enum Path {
 }
 
 impl Path {
+    /// Returns an expression with `flags` for all paths that start like `path`, up to its first character with several spellings.
+    pub(super) fn sharing_start_of(path: &str, flags: &str) -> Self {
+        /// Keeps the expression small.
+        const START_BYTES_MAX: usize = 64;
+        let is_plain = |c: &char| c.is_ascii_alphanumeric() || "/-._~".contains(*c);
+        let start: String = path.chars().take(START_BYTES_MAX).take_while(is_plain).collect();
+        Self::Regex(format!("{flags}{}.*", start.replace('.', r"\.")))
+    }
+
     /// Whether this is the exact path of an ACME HTTP-01 challenge, which must be served over plain HTTP (RFC 8555 §8.3).
     pub(crate) fn is_acme_challenge(&self) -> bool {
         let is_token = |token: &str| !token.is_empty() && is_alphanumeric_or(token, "-_");
@@ -80,45 +89,55 @@ impl From<Path> for Match {
 }
 
 impl Match {
-    pub(crate) fn from_http(spec: &HttpMatch) -> Result<Self, Problem> {
+    /// Converts an HTTP match. An unsupported condition is added to `problems`, and replaced with a wider one.
+    pub(crate) fn from_http(spec: &HttpMatch, problems: &mut Vec<Problem>) -> Self {
         let value = spec.path.value.as_deref().unwrap_or("/");
         let path = match spec.path.r#type.as_deref().unwrap_or("PathPrefix") {
-            "Exact" => Path::Exact(normalize_path(value)?),
-            "PathPrefix" => Path::Prefix(normalize_path(trim_trailing_slash(value))?),
-            "RegularExpression" => Path::Regex(value.to_owned()),
-            other => return Err(unknown_match_type("path", other)),
+            "Exact" => normalize_path(value).map(Path::Exact),
+            "PathPrefix" => normalize_path(trim_trailing_slash(value)).map(Path::Prefix),
+            "RegularExpression" => Ok(Path::Regex(value.to_owned())),
+            other => Err(unknown_match_type("path", other)),
         };
-        Ok(Self {
-            path,
+        Self {
+            path: path.unwrap_or_else(|problem| {
+                problems.push(problem);
+                Path::sharing_start_of(value, "")
+            }),
             method: spec.method.clone(),
-            headers: value_matches(&spec.headers, str::to_ascii_lowercase)?,
-            query: value_matches(&spec.query_params, str::to_owned)?,
+            headers: value_matches(&spec.headers, str::to_ascii_lowercase, problems),
+            query: value_matches(&spec.query_params, str::to_owned, problems),
             is_plain_http: false,
-        })
+        }
     }
 
-    /// Converts a gRPC match. gRPC calls are requests for `/SERVICE/METHOD`.
-    pub(crate) fn from_grpc(spec: &GrpcMatch) -> Result<Self, Problem> {
+    /// Like [`Self::from_http`], for a gRPC match. gRPC calls are requests for `/SERVICE/METHOD`.
+    pub(crate) fn from_grpc(spec: &GrpcMatch, problems: &mut Vec<Problem>) -> Self {
         let (service, method) = (&*spec.method.service, &*spec.method.method);
         let or_any = |text: &str| match text {
             "" => "[^/]+".to_owned(),
             text => format!("(?:{text})"),
         };
         let path = match (spec.method.r#type.as_deref().unwrap_or("Exact"), service, method) {
-            (_, "", "") => Path::Prefix("/".to_owned()),
-            ("Exact", service, "") => Path::Prefix(normalize_path(&format!("/{service}"))?),
-            ("Exact", "", method) => Path::Regex(format!("/[^/]+/{method}")),
-            ("Exact", service, method) => Path::Exact(normalize_path(&format!("/{service}/{method}"))?),
+            (_, "", "") => Ok(Path::Prefix("/".to_owned())),
+            ("Exact", service, "") => normalize_path(&format!("/{service}")).map(Path::Prefix),
+            ("Exact", "", method) => Ok(Path::Regex(format!("/[^/]+/{method}"))),
+            ("Exact", service, method) => normalize_path(&format!("/{service}/{method}")).map(Path::Exact),
             ("RegularExpression", service, method) => {
-                Path::Regex(format!("/{}/{}", or_any(service), or_any(method)))
+                let pattern = format!("/{}/{}", or_any(service), or_any(method));
+                let compiled = Pattern::try_new(&pattern);
+                let problem = |error| unsupported(format!("invalid regular expression: {error}"));
+                compiled.map(|_| Path::Regex(pattern)).map_err(problem)
             }
-            (other, ..) => return Err(unknown_match_type("method", other)),
+            (other, ..) => Err(unknown_match_type("method", other)),
         };
-        Ok(Self {
-            path,
-            headers: value_matches(&spec.headers, str::to_ascii_lowercase)?,
+        Self {
+            path: path.unwrap_or_else(|problem| {
+                problems.push(problem);
+                Path::sharing_start_of(&format!("/{}", required_prefix(service)), "")
+            }),
+            headers: value_matches(&spec.headers, str::to_ascii_lowercase, problems),
             ..Self::default()
-        })
+        }
     }
 
     /// Returns the regular expressions in the path, header and query conditions.
@@ -177,6 +196,11 @@ impl Match {
 }
 
 impl ValueMatch {
+    /// Returns a condition that every value meets.
+    pub(crate) fn any() -> Self {
+        Self::Regex("(?s).*".to_owned())
+    }
+
     fn to_item(&self, origin: &Origin) -> Item {
         match self {
             Self::Exact(text) => Item::text(origin, text),
@@ -189,17 +213,21 @@ impl ValueMatch {
 fn value_matches(
     values: &[HeaderOrQueryParam],
     name: impl Fn(&str) -> String,
-) -> Result<BTreeMap<String, ValueMatch>, Problem> {
+    problems: &mut Vec<Problem>,
+) -> BTreeMap<String, ValueMatch> {
     let mut conditions = BTreeMap::new();
     for one in values {
         let value = match one.r#type.as_deref().unwrap_or("Exact") {
             "Exact" => ValueMatch::Exact(one.value.clone()),
             "RegularExpression" => ValueMatch::Regex(one.value.clone()),
-            other => return Err(unknown_match_type("header or query parameter", other)),
+            other => {
+                problems.push(unknown_match_type("header or query parameter", other));
+                ValueMatch::any()
+            }
         };
         conditions.entry(name(&one.name)).or_insert(value);
     }
-    Ok(conditions)
+    conditions
 }
 
 /// Normalizes `path` in the same way as request paths.

@@ -20,6 +20,8 @@ pub(crate) struct Route<'o> {
     pub(crate) status: &'o CanonicalJson,
     pub(crate) parents: Vec<ParentRef>,
     pub(crate) hostnames: Vec<Hostname>,
+    /// The hostnames that are not matched, because they are invalid.
+    pub(crate) invalid_hostnames: Vec<String>,
     /// The rank of the route on each hostname; 0 by default. A route with a higher rank takes precedence, regardless of its
     /// matches.
     pub(crate) host_ranks: BTreeMap<Hostname, usize>,
@@ -80,7 +82,7 @@ pub(crate) fn validate_rules(routes: &mut [Route<'_>]) {
     }
     let rejected: Vec<_> = rejected.into_keys().collect();
     for ((route_index, index), _) in rule_problems(routes, &rejected) {
-        routes[route_index].rules[index].matches.clear();
+        routes[route_index].rules[index].omit_matches();
     }
 }
 

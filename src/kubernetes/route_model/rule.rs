@@ -7,7 +7,7 @@ use super::filters::{Filters, RedirectAction};
 use super::matches::Match;
 use crate::backend::Upstream;
 use crate::document::{section_of, text_at};
-use crate::resources::{Problem, unsupported};
+use crate::resources::{Name, Problem, unsupported};
 use crate::validation::dry_run;
 
 pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
@@ -24,12 +24,29 @@ pub(crate) struct Rule {
     pub(crate) rate_limit_counter_label: Option<String>,
     /// The request matches; empty if the rule is omitted from the route table.
     pub(crate) matches: Vec<Match>,
+    /// The matches that were omitted because at least one of them is invalid.
+    pub(crate) invalid_matches: Vec<Match>,
     pub(crate) action: Action,
+    /// The references through which the rule may be protected. Unlike those in `action`, an invalid rule keeps them.
+    pub(crate) guards: Vec<Guard>,
+    /// Whether the rule has an access control that another route of its listener may lack.
+    pub(crate) is_protected: bool,
     /// The index of the rule's set of Kong plugins in [`crate::kong::KongConfig`].
     pub(crate) plugin_set_index: usize,
     /// The reason why the rule is invalid. An invalid rule answers its requests with an error. If the rule is omitted from the
     /// route table, other rules get those requests.
     pub(crate) problem: Option<Problem>,
+}
+
+/// A part of a rule that may restrict access.
+#[derive(Clone, Debug)]
+pub(crate) enum Guard {
+    RoutePolicy(String),
+    KongPlugin(String),
+    /// A backend, which can have plugins and policies.
+    Service(Name),
+    /// A filter that Weir does not know.
+    Unknown,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -65,7 +82,10 @@ impl Rule {
             label,
             rate_limit_counter_label: None,
             matches,
+            invalid_matches: Vec::new(),
             action,
+            guards: Vec::new(),
+            is_protected: false,
             plugin_set_index: 0,
             problem: None,
         }
@@ -101,6 +121,11 @@ impl Rule {
                 .iter()
                 .all(|(key, _)| key.ends_with("_timeout"))
             && self.plugin_set_index == 0
+    }
+
+    /// Omits the rule because one of its matches is invalid.
+    pub(crate) fn omit_matches(&mut self) {
+        self.invalid_matches.append(&mut self.matches);
     }
 
     /// Omits the rule because the route table is full.

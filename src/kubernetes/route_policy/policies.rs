@@ -20,8 +20,8 @@ use crate::policy::{
 use crate::report::{StatusUpdate, UnenforcedMessages};
 use crate::resources::spec::policy::RoutePolicySpec;
 use crate::resources::spec::route::BackendRef;
-use crate::resources::{Kind, ObjectKey, Objects, ParsedObject, is_alphanumeric_or, origin};
-use crate::route_model::Route;
+use crate::resources::{Kind, Name, ObjectKey, Objects, ParsedObject, is_alphanumeric_or, origin};
+use crate::route_model::{Route, Rule};
 use crate::route_table::PolicyTargetId;
 use crate::validation::dry_run::{self, STUB_UPSTREAM};
 
@@ -98,6 +98,24 @@ impl<'o> RoutePolicies<'o> {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.policies.is_empty()
+    }
+
+    /// Whether a policy that targets `route` or its `rule` restricts access, or may do so but cannot be listed.
+    pub(crate) fn protects(&self, route: &Route<'_>, rule: &Rule) -> bool {
+        let sections = [None, Some(&*rule.label)].into_iter();
+        let mut targets =
+            sections.flat_map(|section| self.targets.for_target(route.kind, route.name, section));
+        targets.any(|(policy, _)| self.policies[policy].rejects_anonymous_requests())
+            || self.unlisted.contains(route.kind, route.name)
+    }
+
+    /// Returns the names of the policies that admit anonymous requests.
+    pub(crate) fn open_policy_names(&self) -> BTreeSet<&'o Name> {
+        let open = self
+            .policies
+            .iter()
+            .filter(|policy| !policy.rejects_anonymous_requests());
+        open.map(|policy| policy.object.name).collect()
     }
 
     /// Rejects each policy whose `auth.anonymous` names a customer. Its route would spend that customer's quota without a key.

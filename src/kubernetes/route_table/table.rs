@@ -73,42 +73,6 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Protects Ingress paths that were omitted from the table. If a path of a `restricted` Ingress was omitted, the
-    /// unprotected paths of the same host would receive its requests, so they return 503 instead. Returns the reasons, by route
-    /// index and rule index.
-    pub(crate) fn fail_exposed_paths_closed(
-        &mut self,
-        routes: &[Route<'_>],
-        restricted: &BTreeSet<&Name>,
-    ) -> BTreeMap<(usize, usize), String> {
-        let is_protected =
-            |route: &Route<'_>| (route.kind == Kind::Ingress).then(|| restricted.contains(route.name));
-        let missing = self.omitted_rules.iter().map(|(route, _)| &routes[*route]);
-        let hosts: BTreeMap<_, _> = missing
-            .filter(|route| is_protected(route) == Some(true))
-            .flat_map(|route| {
-                let hosts = route.hostnames.iter();
-                hosts.map(|host| ((host, &route.name.namespace), route.name))
-            })
-            .collect();
-        let mut closed = BTreeMap::new();
-        for one in &mut self.routes {
-            let is_exposed = |(route, _): &(usize, usize)| is_protected(&routes[*route]) == Some(false);
-            let source = one.source_rule.filter(is_exposed);
-            let Some(source) = source else { continue };
-            // The paths of another namespace cannot lead to the protected backend.
-            let namespace = &routes[source.0].name.namespace;
-            if let Some(name) = one.hosts.iter().find_map(|host| hosts.get(&(host, namespace))) {
-                one.action = std::borrow::Cow::Owned(Action::error(503));
-                let reason = format!(
-                    "the route table has no room for a protected path of Ingress `{name}` on the same host; requests are rejected with 503"
-                );
-                closed.insert(source, reason);
-            }
-        }
-        closed
-    }
-
     /// Closes the routes that were deleted, or whose parents all were, but that are still in `objects`.
     pub(crate) fn close_deleted_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
         for one in &mut self.routes {

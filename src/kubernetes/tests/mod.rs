@@ -14,6 +14,7 @@ mod migration;
 mod node_conflicts;
 mod policy_listeners;
 mod policy_status;
+mod protected_rules;
 mod required_policy;
 mod route_policy;
 mod timeouts;

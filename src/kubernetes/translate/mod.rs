@@ -1,10 +1,12 @@
 //! Runs all steps of the translation.
 //!
 //! - `pipeline`: the steps in order.
+//! - `protection`: keeps the requests of invalid protected rules from other routes.
 //! - `outcomes`: the result for each route, for `weir check`.
 
 mod outcomes;
 pub(crate) mod pipeline;
+mod protection;
 
 pub(crate) use outcomes::RouteOutcomes;
 pub(crate) use pipeline::translate_with_outcomes;

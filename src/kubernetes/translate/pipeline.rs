@@ -1,12 +1,13 @@
 //! Runs the translation from objects to configuration, Services, statuses and Events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{Config, Origin};
 
 use super::outcomes::RouteOutcomes;
+use super::protection;
 use crate::backend::{BackendResolver, TlsPolicies};
 use crate::document::put_all;
 use crate::gateway_api::{
@@ -18,11 +19,8 @@ use crate::kong;
 use crate::limit_policy::{LimitPolicies, PolicyEffects};
 use crate::options::Options;
 use crate::policy::{KnownConsumers, PolicyWarnings, StatusContext, find_warnings};
-use crate::report::{
-    Diagnostics, Event, StatusCollector, StatusUpdate, UnenforcedMessages, UnenforcedObject,
-};
+use crate::report::{Diagnostics, Event, StatusCollector, StatusUpdate, UnenforcedObject};
 use crate::resources::{CertificateLoader, Kind, Name, Objects, ReferenceGrants, origin_key, unsupported};
-use crate::route_model::Route;
 use crate::route_policy::RoutePolicies;
 use crate::route_table::{self, ProxyRoute, RouteTable};
 use crate::validation::{RejectedConfigEntry, dry_run, repair, rule_names};
@@ -116,6 +114,12 @@ fn run_pipeline(
         tenancy::enforce_host_ownership(&mut routes, (&gateways, &attachments), options);
         attachments = attachment::attach_routes(&routes, &gateways, objects);
     }
+    protection::mark_protected_rules(
+        (&mut routes, &attachments),
+        (&route_policies, &limits),
+        &ingresses,
+        objects,
+    );
     // Warn even if no listener accepts the route, because an annotation may be the cause.
     let own = routes.iter().zip(&attachments);
     for (route, _) in own.filter(|(_, parents)| !parents.is_empty()) {
@@ -141,8 +145,7 @@ fn run_pipeline(
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
     }
-    let restricted = ingresses.names_restricting_access();
-    let exposed = table.fail_exposed_paths_closed(&routes, &restricted);
+    let exposed = protection::close_exposed_rules(&mut table, &routes, &attachments);
     let mut common = options.config_for_rule_validation();
     let mut kong_consumers = Item::section(&Origin::Nowhere);
     for (key, item) in &kong_config.global_sections {
@@ -216,8 +219,9 @@ fn run_pipeline(
         config.counter_names = table.rate_limit_counter_names();
         config.extensions.listener_hostnames = table.listener_hostnames(&gateways);
     }
+    let document = || validated.repaired_document.clone().unwrap_or_else(assemble);
     if let Some(source) = source {
-        *source = validated.repaired_document.unwrap_or_else(assemble);
+        *source = document();
     }
     let mut rejected = report_rejections(validated.rejections, &table.routes, &mut diagnostics);
     rejected.extend(exposed);
@@ -232,7 +236,7 @@ fn run_pipeline(
     for ((route, rule), message) in rejected {
         routes[route].rules[rule].reject(unsupported(message));
     }
-    report_restricted_paths(&routes, &restricted, &mut diagnostics.unenforced);
+    protection::report_protected_rules(&routes, &attachments, &mut diagnostics.unenforced);
     let configuration = config.map_err(|errors| {
         notes.push(format!(
             "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"
@@ -332,18 +336,4 @@ fn report_rejections(
     }
     let rejection = |route: &ProxyRoute<'_>| Some((route.source_rule?, by_route.remove(&route.name)?));
     routes.iter().filter_map(rejection).collect()
-}
-
-/// Reports each invalid path of an Ingress in `restricted` as not enforced. These Ingresses have IP address lists, which an
-/// invalid path does not enforce as written.
-fn report_restricted_paths(
-    routes: &[Route<'_>],
-    restricted: &BTreeSet<&Name>,
-    unenforced: &mut UnenforcedMessages,
-) {
-    let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
-    for route in routes.iter().filter(is_restricted) {
-        let problems = route.rules.iter().filter_map(|rule| rule.problem.as_ref());
-        unenforced.extend(problems.map(|problem| (route.key(), problem.message.clone())));
-    }
 }

@@ -18,15 +18,16 @@ use crate::resources::{Hostname, Kind, Problem, unsupported};
 use crate::route_model::{Action, Backend, Path, Route, Rule};
 
 impl<'o> Ingress<'o> {
-    /// Returns the path match and the route for the Ingress path `path`.
+    /// Returns the path match and the route for the Ingress path `path`. `is_protected` also covers its Service and policies.
     pub(crate) fn build_route(
         &self,
         path: &PathEntry<'_>,
+        is_protected: bool,
         backends: BackendResolver<'_>,
         parent: &ParentRef,
     ) -> Result<(Path, Route<'o>), Problem> {
         let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
-        let (matched, unsupported_pattern) = self.path_match(path, &mut route.warnings)?;
+        let (matched, unsupported_pattern) = self.path_match(path, is_protected, &mut route.warnings)?;
         let is_closed = self.options.fail_closed_reason.is_some() || path.host_fail_closed_reason().is_some();
         let mut matches = match self.matches_decoded_path() {
             true => matches_for_all_encodings(&matched),
@@ -37,6 +38,7 @@ impl<'o> Ingress<'o> {
             matches.extend(literal_percent_matches(&matched, &written));
         }
         let mut main = Rule::new(path.label.clone(), matches, Action::error(NO_BACKEND_STATUS));
+        main.is_protected = is_protected;
         if let Some(problem) = unsupported_pattern {
             main.reject(problem);
         } else if !is_closed {
@@ -89,6 +91,7 @@ impl<'o> Ingress<'o> {
             status: self.object.status,
             parents: vec![parent.clone()],
             hostnames,
+            invalid_hostnames: Vec::new(),
             host_ranks: Default::default(),
             rules: Vec::new(),
             unresolved_ref: None,

@@ -28,6 +28,7 @@ impl Ingress<'_> {
     pub(super) fn path_match(
         &self,
         entry: &PathEntry<'_>,
+        is_protected: bool,
         notes: &mut Vec<String>,
     ) -> Result<(Path, Option<Problem>), Problem> {
         let (Some(one), Some(written)) = (entry.path, entry.path_text()) else {
@@ -40,10 +41,10 @@ impl Ingress<'_> {
         }
         let is_exact = one.path_type == "Exact";
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
-            return Ok(self.regex_match("", pattern, notes));
+            return Ok(self.regex_match("", pattern, is_protected, notes));
         }
         if entry.host.has_regex_paths && (!is_exact || self.options.is_nginx_class) {
-            return Ok(self.regex_match("(?i)", path, notes));
+            return Ok(self.regex_match("(?i)", path, is_protected, notes));
         }
         // Normalizing a path with these segments would let it take the requests of another path, which may be protected.
         let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
@@ -53,7 +54,7 @@ impl Ingress<'_> {
             )));
         }
         let path = percent_encode(path, self.options.is_nginx_class);
-        if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
+        if let Some(prefix) = supported_prefix(&path).filter(|_| is_protected) {
             let message = format!(
                 "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
             );
@@ -70,7 +71,13 @@ impl Ingress<'_> {
 
     /// Returns a match for the paths that start with `pattern`. If a protected pattern cannot be compiled, returns a wider
     /// match on its literal prefix, and a problem. Without that match, its requests would reach an unprotected path.
-    fn regex_match(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
+    fn regex_match(
+        &self,
+        flags: &str,
+        pattern: &str,
+        is_protected: bool,
+        notes: &mut Vec<String>,
+    ) -> (Path, Option<Problem>) {
         /// The maximum length of the literal prefix that replaces an invalid pattern. It keeps the replacement within the
         /// pattern size limit.
         const REGEX_PREFIX_BYTES_MAX: usize = 64;
@@ -91,8 +98,7 @@ impl Ingress<'_> {
             true => whole(&anchor_first_alternative(&escape_pcre_literals(pattern))),
             false => whole(pattern),
         };
-        let is_restricted = self.may_restrict_access();
-        let Some(error) = is_restricted.then(|| Pattern::try_new(&regex).err()).flatten() else {
+        let Some(error) = is_protected.then(|| Pattern::try_new(&regex).err()).flatten() else {
             return (Path::Regex(regex), None);
         };
         // Kong does not decode reserved characters, so a Kong path can fall back to the pattern as written.
