@@ -131,6 +131,19 @@ impl Config {
         warnings.entries
     }
 
+    /// Returns up to 100 warnings about generated routes that take requests from protected ones. The search is too slow for a reload.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn generated_open_route_warnings(&self, layer: &Layer) -> Vec<ConfigError> {
+        let mut warnings = Warnings {
+            source: layer,
+            is_wanted: |_| true,
+            entries: Vec::new(),
+        };
+        open_routes::check_generated(self, &mut warnings);
+        warnings.entries
+    }
+
     /// Returns up to 100 warnings about API keys that have expired at `now`.
     #[must_use]
     pub fn expired_key_warnings(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {

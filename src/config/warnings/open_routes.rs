@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound;
 
-use http::Method;
+use http::{Method, StatusCode};
 use weir_rules::RuleScope;
 
 use super::Warnings;
@@ -13,7 +13,7 @@ use super::rules::applies_to;
 use super::spellings::{lacks, reaches_upstream_of, rejects};
 use crate::text::scalars::sanitize_for_message;
 use crate::tree::Node;
-use crate::{Config, HostMatch, PathMatch, RouteConfig, RouteMatch, RuleDefinition};
+use crate::{Config, HostMatch, PathMatch, RouteAction, RouteConfig, RouteMatch, RuleDefinition};
 
 /// The maximum number of pairs of matches that are compared.
 const COMPARISONS_MAX: usize = 25_000_000;
@@ -31,6 +31,7 @@ struct Check<'c> {
     limited: HashSet<(&'c str, bool)>,
     /// The enforced rules with a denylist that apply to only some routes.
     denylists: Vec<&'c RuleDefinition>,
+    is_generated: bool,
 }
 
 /// Matches with the same protection, so that a route which has it too needs only one comparison.
@@ -48,7 +49,37 @@ enum Gap<'c> {
 }
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
-    let check = Check::new(config, &warnings.source.root);
+    search(&Check::new(config, &warnings.source.root), warnings);
+}
+
+/// Like [`check`], for generated routes. Their rules name every route of a target, such as a Gateway, so a rule that also covers a
+/// protected route is no sign that a route exists only for its limit.
+pub(super) fn check_generated(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut check = Check::new(config, &warnings.source.root);
+    check.is_generated = true;
+    let protected = config.routes.iter().filter(|route| check.is_protected(route));
+    let protected: HashSet<_> = protected.map(|route| &*route.name).collect();
+    check.limited = limited_routes(config, &protected);
+    search(&check, warnings);
+}
+
+/// Returns the routes that rules name, each with whether the rule counts failed logins. Skips rules that name one of `excluded`.
+fn limited_routes<'c>(config: &'c Config, excluded: &HashSet<&str>) -> HashSet<(&'c str, bool)> {
+    let rules = &config.limits.rules;
+    let mut limited = HashSet::new();
+    for rule in rules {
+        if let RuleScope::Routes(names) = &rule.scope
+            && !names.iter().any(|name| excluded.contains(name.as_str()))
+        {
+            let counts_failed_logins = rule.counts_failed_logins(rules);
+            limited.extend(names.iter().map(|name| (name.as_str(), counts_failed_logins)));
+        }
+    }
+    limited
+}
+
+fn search(check: &Check<'_>, warnings: &mut Warnings<'_>) {
+    let config = check.config;
     let all = check.protected_matches();
     let mut comparisons = 0;
     for (index, route) in config.routes.iter().enumerate() {
@@ -99,27 +130,26 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 
 impl<'c> Check<'c> {
     fn new(config: &'c Config, root: &'c Node) -> Self {
-        let rules = &config.limits.rules;
-        let mut limited = HashSet::new();
-        for rule in rules {
-            if let RuleScope::Routes(names) = &rule.scope {
-                let counts_failed_logins = rule.counts_failed_logins(rules);
-                limited.extend(names.iter().map(|name| (name.as_str(), counts_failed_logins)));
-            }
-        }
-        let denylists = rules.iter().filter(|rule| {
+        let denylists = config.limits.rules.iter().filter(|rule| {
             !rule.options.shadow && !rule.deny_selectors.is_empty() && rule.scope != RuleScope::Everything
         });
         Self {
             config,
             prober: Prober::new(config),
             written: root.get("routes").map_or(&[], |routes| routes.node.elements()),
-            limited,
+            limited: limited_routes(config, &HashSet::new()),
             denylists: denylists.collect(),
+            is_generated: false,
         }
     }
 
     fn is_protected(&self, route: &RouteConfig) -> bool {
+        // The generated 404 of a host can have any priority, and an expression for its path.
+        if self.is_generated
+            && matches!(&route.action, RouteAction::Respond(response) if response.status == StatusCode::NOT_FOUND)
+        {
+            return false;
+        }
         // A catch-all route that rejects is the default for unknown paths, from which every route takes requests.
         let blocks = rejects(route) && route.matches.iter().all(|one| *one != RouteMatch::default());
         has_access_rules(route) || blocks || self.denylists.iter().any(|rule| applies_to(&rule.scope, route))

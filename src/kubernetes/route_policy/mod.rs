@@ -9,6 +9,7 @@
 //! - `attach`: applies the policies to the route table.
 //! - `recorded_targets`: protects their targets on a node that cannot list the policies.
 //! - `open_listeners`: reports rules that are protected on only some of their listeners.
+//! - `open_rules`: warns about open rules that take requests from protected ones.
 //! - `file_defaults`: reports routes that lack the access controls of the file's `all_routes`.
 
 mod attach;
@@ -16,6 +17,7 @@ mod file_defaults;
 mod filter_refs;
 mod merge;
 mod open_listeners;
+mod open_rules;
 mod policies;
 mod recorded_targets;
 pub(crate) mod schema;

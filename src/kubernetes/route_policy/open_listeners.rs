@@ -71,7 +71,7 @@ impl RoutePolicies<'_> {
 }
 
 /// Whether `route` forwards requests that nothing has authenticated.
-fn is_open(route: &ProxyRoute<'_>, kong: &KongConfig) -> bool {
+pub(super) fn is_open(route: &ProxyRoute<'_>, kong: &KongConfig) -> bool {
     route.action.upstreams().next().is_some()
         && route.policy_error.is_none()
         && route.action.external_auth.is_none()

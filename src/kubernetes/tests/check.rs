@@ -20,7 +20,7 @@ fn ingress_manifest(name: &str, class: Option<&str>, annotations: &Value) -> Val
     })
 }
 
-fn check_manifests(text: &str) -> ManifestReport {
+pub(super) fn check_manifests(text: &str) -> ManifestReport {
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", text).unwrap();
     manifests.check(&test_options())
@@ -34,7 +34,7 @@ fn test_options() -> Options {
 }
 
 /// Returns the check result of the object `name`, and its reasons.
-fn check_result_of(report: &ManifestReport, name: &str) -> (CheckResult, String) {
+pub(super) fn check_result_of(report: &ManifestReport, name: &str) -> (CheckResult, String) {
     let object = report.objects.iter().find(|one| one.name.ends_with(name));
     let object = object.unwrap_or_else(|| panic!("no {name} in {report:?}"));
     (object.result, object.reasons.join("; "))

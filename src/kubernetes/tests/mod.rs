@@ -12,6 +12,7 @@ mod kong;
 mod limit_policy;
 mod migration;
 mod node_conflicts;
+mod open_rules;
 mod policy_listeners;
 mod policy_status;
 mod protected_rules;

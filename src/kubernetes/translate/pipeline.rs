@@ -227,6 +227,9 @@ fn run_pipeline(
     rejected.extend(exposed);
     if let (Some(outcomes), Ok(config)) = (outcomes, &config) {
         *outcomes = RouteOutcomes::new((&routes, &attachments), &table, (&effects, &rejected), config);
+        let open = route_policies.find_open_rules(&table, &routes, config, document());
+        let shadowing = route_policies.find_shadowing_rules(&table, (&routes, &attachments), &kong_config);
+        diagnostics.warnings.extend(open.into_iter().chain(shadowing));
     }
     let omitted_rules = table.omitted_rules;
     route_policies.mark_unresolved(&mut routes);
