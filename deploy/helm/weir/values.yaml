@@ -150,6 +150,7 @@ podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
+# Applies in addition to the pods' preference for different nodes and zones.
 affinity: {}
 priorityClassName: ""
 # Additional environment variables, volumes and mounts for the Weir container, for example for certificates.

@@ -77,10 +77,16 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}
+          # A rollout spreads the new pods, wherever the old ones are.
+          matchLabelKeys: [pod-template-hash]
+      # Zones use an affinity, because a node without a zone label would be ignored by all spread constraints.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 1
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}
       automountServiceAccountToken: false
       # Service link variables such as WEIR_PORT would look like Weir settings.
       enableServiceLinks: false

@@ -185,6 +185,7 @@ def _check_chart(report: Report) -> None:
     _check_test(report, chart(CHART, {}))
     _check_test(report, chart(CHART, persistence.ENABLED))
     _check_forward_auth(report)
+    _check_affinity(report)
     _check_test_by_curl(report, chart(CHART, {"test": {"image": "curlimages/curl:8.16.0"}}))
 
 
@@ -212,6 +213,16 @@ def _check_test_by_curl(report: Report, objects: Objects) -> None:
     names = [(found["metadata"]["name"], port["port"]) for found in services for port in found["spec"]["ports"]]
     known = [url for url in asked if url in [f"http://{name}:{port}/" for name, port in names]]
     report.check("helm test asks one Service of the chart", len(asked) == 1 and known == asked, str(asked))
+
+
+def _check_affinity(report: Report) -> None:
+    required, preferred = (f"{kind}DuringSchedulingIgnoredDuringExecution" for kind in ("required", "preferred"))
+    term = {"topologyKey": "example.com/rack", "labelSelector": {"matchLabels": {"app": "other"}}}
+    apart = {required: [term], preferred: [{"weight": 50, "podAffinityTerm": term}]}
+    own = {"podAffinity": {required: [term]}, "podAntiAffinity": apart}
+    found = gateways(chart(CHART, {"affinity": own}))["spec"]["template"]["spec"]["affinity"]
+    added = found["podAntiAffinity"][preferred].pop()
+    report.equal("the chart only adds a weak preference to the value `affinity`", (found, added["weight"]), (own, 1))
 
 
 def _check_forward_auth(report: Report) -> None:

@@ -18,6 +18,7 @@ HAND_OVER_SECONDS = 9
 BALANCER_SECONDS = 30
 # A gateway without counters, and its connections.
 BARE_BYTES = 60_000_000
+ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 @dataclass(frozen=True)
@@ -249,6 +250,16 @@ def _restricted(objects: Objects) -> Iterator[str]:
                 yield f"{_name(found)}: has privileges"
 
 
+def _spreading(objects: Objects) -> Iterator[str]:
+    spec = pod(gateways(objects))
+    # The scheduler ignores all constraints on a node that lacks the label of one.
+    if (keys := [one["topologyKey"] for one in spec["topologySpreadConstraints"]]) != ["kubernetes.io/hostname"]:
+        yield f"spread constraints for {keys}"
+    terms = spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+    if ZONE_LABEL not in (one["podAffinityTerm"]["topologyKey"] for one in terms):
+        yield "no preference for different zones"
+
+
 def _snapshots(objects: Objects) -> Iterator[str]:
     workload = gateways(objects)
     snapshot = gateway.configuration(objects, workload)["limits"].get("snapshot")
@@ -333,6 +344,11 @@ RULES = (
         "snapshots are on a writable claim",
         _snapshots,
         _set("spec.volumeClaimTemplates", [{"metadata": {"name": "unused"}}]),
+    ),
+    Rule(
+        "pods spread over nodes, with or without zones",
+        _spreading,
+        _set("spec.template.spec.topologySpreadConstraints.0.topologyKey", ZONE_LABEL),
     ),
     Rule("pods keep to the restricted profile", _restricted, _set("spec.template.spec.hostNetwork", True)),
 )

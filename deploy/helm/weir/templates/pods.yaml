@@ -164,13 +164,13 @@ spec:
         {{- end }}
       terminationGracePeriodSeconds: {{ include "weir.gracePeriod" . }}
       topologySpreadConstraints:
-        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - maxSkew: 1
-          topologyKey: {{ . }}
+          topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: {{- include "weir.selector" $ | nindent 14 }}
-        {{- end }}
+            matchLabels: {{- include "weir.selector" . | nindent 14 }}
+          # A rollout spreads the new pods, wherever the old ones are.
+          matchLabelKeys: [pod-template-hash]
       {{- if .Values.gatewayApi.enabled }}
       serviceAccountName: {{ include "weir.fullname" . }}
       {{- end }}
@@ -195,9 +195,13 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- /* Zones use an affinity, because a node without a zone label would be ignored by all spread constraints. */}}
+      {{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" (dict "matchLabels" (include "weir.selector" . | fromYaml)) }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
+      {{- $apart := $affinity.podAntiAffinity | default dict }}
+      {{- $preferred := "preferredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $terms := append (get $apart $preferred | default list) (dict "weight" 1 "podAffinityTerm" $zone) }}
+      affinity: {{- set $affinity "podAntiAffinity" (set $apart $preferred $terms) | toYaml | nindent 8 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
