@@ -1,9 +1,8 @@
-"""Random changes and restarts never open a route that requires its policy. WEIR_SEED repeats the steps of a run."""
+"""Random changes and restarts never open a protected route. WEIR_SEED repeats the steps of a run."""
 
 from __future__ import annotations
 
 import base64
-import hashlib
 import http.client
 import os
 import random
@@ -17,12 +16,11 @@ from certificates import make_certificate
 from conformance.report import Report
 from processes import Address, wait_until
 
-from . import objects
+from . import objects, releases
 from .api import ApiError, Object, conditions
 from .control_plane import ControlPlane
 from .fixture import Pod, Site, eventually, repeated
 
-KEY = "customer-key"
 ROUTES = ("a", "b")
 PODS = (1, 2)
 CRD = objects.make("apiextensions.k8s.io/v1", "CustomResourceDefinition", None, "routepolicies.weir-gateway.github.io")
@@ -53,6 +51,7 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
         report.check("no request without a key is served", 200 not in statuses, str(dict(statuses)))
         report.check("the routes were absent, closed and protected", {404, 503, 401} <= set(statuses))
         scenario.check_reports(report)
+    releases.check(report, plane, rng, 1 if quick else ROUNDS)
 
 
 def shuffled(rng: random.Random, steps: list[Callable[[], None]]) -> list[Callable[[], None]]:
@@ -64,7 +63,7 @@ class Scenario:
 
     def __init__(self, site: Site):
         self._site, self._api, namespace = site, site.api, site.namespace
-        site.config = {"consumers": [{"name": "acme", "keys": f"sha256:{hashlib.sha256(KEY.encode()).hexdigest()}"}]}
+        site.config = releases.CONFIG
         self._routes = [objects.require_policy(objects.route(namespace, name), name) for name in ROUTES]
         # The second policy also targets its route.
         self._policies = [objects.route_policy(namespace, name, auth="on") for name in ROUTES]
@@ -144,7 +143,7 @@ class Scenario:
 
     def customer_statuses(self) -> set[int]:
         self._ports = self._pod_ports()
-        return self._probe({"x-api-key": KEY}) if len(self._ports) == 2 else set()
+        return self._probe({"x-api-key": releases.KEY}) if len(self._ports) == 2 else set()
 
     def _probe(self, headers: dict[str, str]) -> set[int]:
         """The statuses of all routes, on both listeners of all pods."""
