@@ -25,6 +25,14 @@ const CREDENTIAL_FIELD_WORDS: [&str; 9] = [
     "pin",
     "pwd",
 ];
+/// The credential words that also occur within ordinary ones, such as `author`, `keyword` and `shipping`.
+const AMBIGUOUS_WORDS: [&str; 3] = ["auth", "key", "pin"];
+/// The letters with which a credential's name continues after such a word, as in `authorization` and `keyid`.
+const CREDENTIAL_CONTINUATIONS: [&str; 13] = [
+    "data", "entic", "hash", "header", "id", "info", "num", "oris", "oriz", "sig", "string", "ticket", "val",
+];
+/// The endings with which such a word keeps its meaning, as in `keys` and `authz`.
+const CREDENTIAL_ENDINGS: [&str; 7] = ["", "n", "no", "s", "str", "v", "z"];
 
 /// One part of a rate limit key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -95,10 +103,7 @@ impl KeyPart {
     /// values that authentication neither reads nor sets.
     #[must_use]
     pub fn looks_like_credential(&self) -> bool {
-        let has = |name: &str, words: &[&str]| {
-            let name = name.to_ascii_lowercase();
-            words.iter().any(|word| name.contains(word))
-        };
+        let has = |name: &str, words: &[&str]| words.iter().any(|word| has_credential_word(name, word));
         match self {
             Self::CountBy(CountBy::Cookie(_)) => true,
             Self::CountBy(CountBy::Header(name)) => has(name.as_str(), &CREDENTIAL_WORDS),
@@ -163,6 +168,24 @@ impl KeyPart {
             }
         }
     }
+}
+
+/// Returns whether `name` contains `word`, other than by coincidence.
+fn has_credential_word(name: &str, word: &str) -> bool {
+    let lowercase = name.to_ascii_lowercase();
+    lowercase.match_indices(word).any(|(start, _)| {
+        let end = start + word.len();
+        // In `camelCase`, a capital letter starts the next word.
+        let is_uppercase = name.as_bytes()[end - 1].is_ascii_uppercase();
+        let letters = name[end..]
+            .bytes()
+            .take_while(|it| it.is_ascii_alphabetic() && it.is_ascii_uppercase() == is_uppercase);
+        let rest = &lowercase[end..end + letters.count()];
+        let mut continuations = CREDENTIAL_CONTINUATIONS.iter().chain(&CREDENTIAL_FIELD_WORDS);
+        !AMBIGUOUS_WORDS.contains(&word)
+            || CREDENTIAL_ENDINGS.contains(&rest)
+            || continuations.any(|it| lowercase[end..].starts_with(it))
+    })
 }
 
 impl CountBy {
@@ -254,6 +277,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_short_word_within_an_ordinary_one_is_no_credential() {
+        let ordinary = "query:author query:AUTHOR query:coAuthorId header:x-authority query:keyword query:keywords \
+            query:keyspace body:shipping_id body:shippingId capture:mapping body:opinion";
+        let credentials = "query:apikey query:APIKEY query:api_key query:apiKeys query:key2 query:keyId query:accesskeyid \
+            query:keyMaterial header:authorization header:x-authentication header:x-authz header:x-auth-user query:oauth \
+            query:authcode query:sessionid query:author_key query:keyword_key body:pin body:user.newPin body:pinnumber";
+        for (parts, expected) in [(ordinary, false), (credentials, true)] {
+            for part in parts.split(' ') {
+                assert_eq!(
+                    part.parse::<KeyPart>().unwrap().looks_like_credential(),
+                    expected,
+                    "{part}"
+                );
+            }
+        }
+    }
 
     proptest! {
         #[test]
