@@ -11,6 +11,8 @@ use crate::upstream::FailureStreak;
 /// The duration from which a failure is worth sparing the other keys. A quicker one may concern only its own key, and the others
 /// lose little by asking.
 const STALL_MIN: Duration = Duration::from_millis(100);
+/// The number of such failures, without a regular answer between them, that makes an outage. A working service also fails at times.
+const OUTAGE_STALLS_MIN: u32 = 3;
 
 /// The health of each service, by upstream and path. An entry lasts while any configuration has a route with that service.
 #[derive(Default)]
@@ -20,8 +22,8 @@ pub(crate) struct AuthServices(Mutex<BTreeMap<(String, String), Weak<ServiceHeal
 #[derive(Default)]
 pub(crate) struct ServiceHealth {
     pub(crate) failures: FailureStreak,
-    /// The time of the last slow failure, unless the service has recovered since.
-    stalled_at: Mutex<Option<Instant>>,
+    /// The number of slow failures since the service last worked, and the time of the latest.
+    stalls: Mutex<(u32, Option<Instant>)>,
 }
 
 impl AuthServices {
@@ -53,13 +55,18 @@ impl AuthServices {
 impl ServiceHealth {
     /// Records whether the latest answer shows that the service is unreachable, overloaded or broken.
     pub(crate) fn record_answer(&self, is_outage: bool, started_at: Instant, now: Instant) {
-        if !is_outage || now >= started_at + STALL_MIN {
-            *lock(&self.stalled_at) = is_outage.then_some(now);
+        let mut stalls = lock(&self.stalls);
+        if !is_outage {
+            *stalls = (0, None);
+        } else if now >= started_at + STALL_MIN {
+            *stalls = (stalls.0.saturating_add(1), Some(now));
         }
     }
 
+    /// Returns the time of the latest slow failure, if the service is down for all keys.
     pub(crate) fn stalled_at(&self) -> Option<Instant> {
-        *lock(&self.stalled_at)
+        let (count, latest) = *lock(&self.stalls);
+        latest.filter(|_| count >= OUTAGE_STALLS_MIN)
     }
 }
 
@@ -73,12 +80,17 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
-    fn only_a_slow_failure_affects_other_keys_until_the_service_answers() {
+    fn only_repeated_slow_failures_affect_other_keys_until_the_service_answers() {
         let (health, start) = (ServiceHealth::default(), Instant::now());
         let (quick, slow) = (start + STALL_MIN / 2, start + STALL_MIN);
         for (is_outage, end, stalled_at) in [
             (true, quick, None),
+            (true, quick, None),
+            (true, slow, None),
+            (true, slow, None),
             (false, slow, None),
+            (true, slow, None),
+            (true, slow, None),
             (true, slow, Some(slow)),
             (true, quick, Some(slow)),
             (false, quick, None),
