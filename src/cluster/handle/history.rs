@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use weir_core::clients::{RequestTally, family_id};
 use weir_core::membership::{Member, Presence};
@@ -172,10 +173,19 @@ impl ClusterHandle {
         for &(meter, window) in losses.take_meter_windows().iter() {
             history.record_lost_meter(meter, window);
         }
+        #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
+        let clocks = (Instant::now(), now);
+        history
+            .last_frames
+            .update(members, |member| silence_of(member, &status), clocks);
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
                 Presence::Left => history.record_final_counts_received(&member.replica, now),
-                _ => history.record_unreachable(&member.replica, last_seen(member, &status, now), now),
+                _ => history.record_unreachable(
+                    &member.replica,
+                    history.last_frames.time_of(&member.replica),
+                    now,
+                ),
             }
         }
         history.record_gone_processes(members, &status.discovery.listed, now);
@@ -189,10 +199,17 @@ impl ClusterHandle {
 
 /// Returns the time of the last frame from `member`, or its start time if no frame has arrived.
 fn last_seen(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
-    let link = status.peers.iter().find(|peer| peer.replica == member.replica);
-    match link.and_then(|link| link.last_heard) {
+    match silence_of(member, status) {
         Some(silence) => now.minus(silence),
         None if member.is_self => now,
         None => started_at(&member.replica),
     }
+}
+
+fn silence_of(member: &Member, status: &ClusterStatus) -> Option<Duration> {
+    status
+        .peers
+        .iter()
+        .find(|peer| peer.replica == member.replica)?
+        .last_heard
 }

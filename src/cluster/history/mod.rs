@@ -5,6 +5,7 @@
 //! node. A record that a period is complete is merged only after the counts of that period have arrived.
 
 mod gaps;
+mod last_frames;
 #[cfg(test)]
 mod tests;
 
@@ -37,8 +38,6 @@ const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// The period before a node's last frame in which the node may have counted hits without sending them. It is the longest
 /// `sync.tick`, plus time for anti-entropy repair.
 const UNSENT_HITS_MARGIN: Duration = Duration::from_secs(15);
-/// The variation between two readings of the time of a node's last frame. It must not change a history, which is gossiped.
-const LAST_SEEN_JITTER: Duration = Duration::from_secs(1);
 const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 /// The start of the key of a run that stands for a meter window with lost rows. No node ID contains a space. Version 0.5.0
 /// relays and stores such a run, and marks its window.
@@ -65,6 +64,8 @@ pub(crate) struct CoverageHistory {
     /// The number of times that this process dropped counts for lack of capacity, as of the last update of `evicted_at`.
     #[serde(skip)]
     losses: u64,
+    #[serde(skip)]
+    pub(crate) last_frames: last_frames::LastFrames,
 }
 
 /// One run of a process. Hits between `held` and `end` may be missing. Both times merge by their maximum.
@@ -229,7 +230,7 @@ impl CoverageHistory {
     /// has just joined knows only when the process started.
     pub(crate) fn record_unreachable(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
         let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
-        if known.held != FOREVER && (!known.has_gap() || held > known.held.plus(LAST_SEEN_JITTER)) {
+        if known.held != FOREVER && (!known.has_gap() || held > known.held) {
             let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
             self.merge_process_run(replica.to_string(), ProcessRun::new(held, end));
         }

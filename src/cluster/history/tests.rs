@@ -198,9 +198,36 @@ fn a_crash_starts_at_the_last_frame_that_any_node_received() {
     newcomer.record_unreachable(&crashed, time_at_minute(1), now);
     assert_eq!([&survivor, &newcomer].map(hours_with_gaps), [[3], [3]]);
     let before = survivor.clone();
-    let jittered = time_at_minute(190).plus(Duration::from_millis(300));
-    survivor.record_unreachable(&crashed, jittered, time_at_minute(200));
+    survivor.record_unreachable(&crashed, time_at_minute(190), time_at_minute(200));
     assert_eq!(survivor, before);
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
+fn a_clock_step_before_or_after_the_detection_of_a_crash_does_not_move_its_start() {
+    let (start, last_frame, detection) = (std::time::Instant::now(), 10, 15);
+    for step_at in last_frame + 1..30 {
+        for minute_after_step in [5, 130] {
+            let (mut history, mut members) = (new_history(0), [live_member("b", 0, 1)]);
+            for second in 0..30_u64 {
+                let elapsed = Duration::from_secs(second);
+                let wall =
+                    time_at_minute(if second < step_at { 70 } else { minute_after_step }).plus(elapsed);
+                let jitter = Duration::from_millis(second % 2 * 300);
+                let silence = Duration::from_secs(second.saturating_sub(last_frame)).saturating_sub(jitter);
+                members[0].live = second < detection;
+                history
+                    .last_frames
+                    .update(&members, |_| Some(silence), (start + elapsed, wall));
+            }
+            let expected = time_at_minute(70).plus(Duration::from_secs(last_frame));
+            assert_eq!(
+                history.last_frames.time_of(&members[0].replica),
+                expected,
+                "{step_at}"
+            );
+        }
+    }
 }
 
 #[test]
