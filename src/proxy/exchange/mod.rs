@@ -1,7 +1,7 @@
 //! Processes a request, from its headers to the headers of its response. `pipeline` runs these steps in order:
 //!
 //! - `request`: validates it, and determines its ID, host and client address.
-//! - `routing`: finds its route, and applies the route's policies.
+//! - `routing`, `preflight`: find its route, apply the route's policies, and answer a CORS preflight.
 //! - `auth`: authenticates it.
 //! - `read_body`, `llm`: read its body, if the route has one of these settings.
 //! - `admission`: selects its destination, and charges its rate limits.
@@ -30,6 +30,7 @@ mod forward;
 mod llm;
 mod mirror;
 mod pipeline;
+mod preflight;
 mod read_body;
 mod report;
 mod request;

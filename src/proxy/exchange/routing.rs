@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use http::{HeaderValue, Method, Request};
+use http::{HeaderValue, Request};
 use weir_config::request::path::{PathError, RequestPath};
 use weir_config::{IdGenerator, PathMatch, UrlScheme};
 
 use super::debug_events;
+use super::preflight::Preflight;
 use super::report::RequestReport;
 use super::request::context::RequestContext;
 use super::response::reply::LocalReply;
@@ -17,8 +18,8 @@ use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::{Captures, MatchTarget, RequestAttrs};
 use crate::route::policy::cors::requested_method;
 use crate::route::{
-    ActionInput, Destination, MatchInput, MatchedRoute, PolicyContext, RequestHost, RouteOutcome, RouteState,
-    is_misdirected, may_keep_dot_segments,
+    ActionInput, Destination, DirectResponse, MatchInput, MatchedRoute, PolicyContext, RequestHost,
+    RouteOutcome, RouteState, is_misdirected, may_keep_dot_segments,
 };
 
 /// A request that has a route.
@@ -66,10 +67,18 @@ pub(super) fn route<'r, 'c>(
         scheme,
     };
     let requested = requested_method(request.method(), request.headers());
-    let requested = requested.as_ref().map(|method| MatchInput { method, ..lookup });
-    let lookup = requested
-        .filter(|requested| takes_preflight(context, &path, requested))
-        .unwrap_or(lookup);
+    let preflight = Preflight {
+        context,
+        path: &path,
+        request: &lookup,
+    };
+    let announced = requested
+        .as_ref()
+        .filter(|method| preflight.belongs_to_route_of(method));
+    let lookup = MatchInput {
+        method: announced.unwrap_or(lookup.method),
+        ..lookup
+    };
     let found = if shared.paths.may_have_readings(&path) {
         route_all_readings(context, &path, &lookup)?
     } else {
@@ -86,8 +95,9 @@ pub(super) fn route<'r, 'c>(
         request,
         scheme,
     };
-    if let Some(answer) = route.admit((request.method(), request.headers()), &visitor, marks)? {
-        return Err(LocalReply::Route(Box::new(answer)));
+    if let Some(cors) = route.admit((request.method(), request.headers()), &visitor, marks)? {
+        let headers = preflight.answer(hit.route, cors, requested.as_ref());
+        return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(RoutedRequest {
@@ -102,28 +112,6 @@ pub(super) fn route<'r, 'c>(
         path,
         scheme,
     })
-}
-
-/// Returns whether a CORS preflight belongs to the route of the request that it announces, which `requested` describes.
-///
-/// That route must answer the preflight itself, and yields to one that lists OPTIONS. A preflight needs no credentials and can
-/// have a body, so only a route that matches OPTIONS may forward it.
-#[cold]
-fn takes_preflight(context: &RequestContext<'_>, path: &RequestPath<'_>, requested: &MatchInput<'_>) -> bool {
-    let shared = context.shared();
-    let route_of = |lookup: &MatchInput<'_>| {
-        let hit = match shared.paths.may_have_readings(path) {
-            true => shared.route_table().resolve(path, lookup).ok()??.matched,
-            false => shared.route(lookup)?.1,
-        };
-        shared.config().routes.get(hit.route)
-    };
-    let cors = route_of(requested).and_then(|route| route.terms.cors.as_ref());
-    let method = &Method::OPTIONS;
-    !context.is_forward_auth
-        && cors.is_some_and(|cors| !cors.preflight_continue)
-        && route_of(&MatchInput { method, ..*requested })
-            .is_none_or(|own| !own.matches.iter().any(|it| it.methods.contains(method)))
 }
 
 /// Finds the route for a `path` that upstreams may read in several ways. `lookup` contains the normalized path.

@@ -14,7 +14,6 @@ use crate::rate_limit::body::BodySettings;
 use crate::rate_limit::charge::RouteCaptures;
 use crate::route::action::{Action, UpstreamsByName};
 use crate::route::destination::{Destination, LimitsAndCounters, WeightedSplit};
-use crate::route::direct_response::DirectResponse;
 use crate::route::llm::LlmRoute;
 use crate::route::policy::authentication::RouteAuth;
 use crate::route::policy::checks::{PolicyChecks, PolicyContext, RequestPolicyState};
@@ -165,7 +164,7 @@ impl RouteState {
         )
     }
 
-    /// Checks a request against the route's policies. Returns a response if it is a CORS preflight that Weir answers.
+    /// Checks a request against the route's policies. Returns its CORS settings if the request is a preflight that Weir answers.
     ///
     /// # Errors
     /// A policy rejects the request.
@@ -174,7 +173,7 @@ impl RouteState {
         request: (&Method, &HeaderMap),
         context: &impl PolicyContext,
         state: &mut RequestPolicyState,
-    ) -> Result<Option<DirectResponse>, Rejection> {
+    ) -> Result<Option<&Cors>, Rejection> {
         match &self.policies {
             Some(policies) => policies.admit(request, context, state),
             None => Ok(None),

@@ -14,7 +14,6 @@ use super::cors::{Cors, is_preflight};
 use super::session_cookie::NewSession;
 use crate::local_reply::Rejection;
 use crate::protocol::http1::Violation;
-use crate::route::direct_response::DirectResponse;
 
 /// The policies of a route other than authentication, compiled from its configuration.
 #[derive(Clone, Default)]
@@ -102,7 +101,7 @@ impl PolicyChecks {
     }
 
     /// Checks a request against the policies, and saves in `state` the values needed for the response. If the request is a CORS
-    /// preflight, returns the response to it. Preflights are exempt from IP restrictions and rate limits.
+    /// preflight, returns the settings that answer it. Preflights are exempt from IP restrictions and rate limits.
     ///
     /// # Errors
     /// A policy rejects the request.
@@ -111,7 +110,7 @@ impl PolicyChecks {
         (method, headers): (&Method, &HeaderMap),
         context: &impl PolicyContext,
         state: &mut RequestPolicyState,
-    ) -> Result<Option<DirectResponse>, Rejection> {
+    ) -> Result<Option<&Cors>, Rejection> {
         if let Some(id) = &self.correlation_id {
             let sent = headers.get(&id.header).filter(|sent| !sent.is_empty()).cloned();
             state.correlation_id = Some(Box::new(sent.unwrap_or_else(|| context.new_id(id.generator))));
@@ -123,7 +122,7 @@ impl PolicyChecks {
             state.cors_origin = headers.get(ORIGIN).cloned().map(Box::new);
             state.is_preflight = is_preflight(method, headers);
             if cors.handles_preflight(method, headers) {
-                return Ok(Some(DirectResponse::headers(cors.preflight_headers(headers))));
+                return Ok(Some(cors));
             }
         }
         let mut restrictions = self.ip_restrictions.iter();

@@ -15,12 +15,14 @@ const REQUEST_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-cont
 const ALLOW_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-allow-private-network");
 const WILDCARD: HeaderValue = HeaderValue::from_static("*");
 const TRUE: HeaderValue = HeaderValue::from_static("true");
+/// The methods that browsers send whether or not a preflight lists them (Fetch standard, "CORS-safelisted method").
+const SAFELISTED_METHODS: [Method; 3] = [Method::GET, Method::HEAD, Method::POST];
 
 /// The CORS settings of a route, with the request-independent header values precomputed.
 pub(crate) struct Cors {
     config: CorsConfig,
-    /// `None` if any method is allowed.
-    allowed_methods: Option<HeaderValue>,
+    /// False if any method is allowed.
+    lists_methods: bool,
     /// `None` if any header is allowed.
     allowed_headers: Option<HeaderValue>,
     exposed_headers: Option<HeaderValue>,
@@ -37,7 +39,7 @@ impl Cors {
         let allowed = config.headers.as_deref().filter(|names| !has_wildcard(names));
         let exposed = &*config.exposed_headers;
         Self {
-            allowed_methods: lists_methods.then(|| join_names(config.methods.iter().map(Method::as_str))),
+            lists_methods,
             allowed_headers: allowed.map(names),
             lists_all_headers: config.credentials && has_wildcard(exposed),
             exposed_headers: (!exposed.is_empty()).then(|| names(exposed)),
@@ -55,15 +57,52 @@ impl Cors {
         self.lists_all_headers
     }
 
-    /// Returns the response headers for a preflight with the headers in `request`.
-    pub(crate) fn preflight_headers(&self, request: &HeaderMap) -> HeaderMap {
+    /// Returns whether these settings allow `method` wherever the answer of `other` to the preflight `request` would.
+    pub(crate) fn allows_as_much_as(&self, other: &Self, method: &Method, request: &HeaderMap) -> bool {
+        let allows_origin = |cors: &Self| match &cors.config.origins {
+            Origins::These(allowed) => request
+                .get(ORIGIN)
+                .is_some_and(|it| allowed.iter().any(|one| matches_origin(one, it))),
+            Origins::Any => true,
+        };
+        let allows_credentials =
+            |cors: &Self| cors.config.credentials && matches!(cors.config.origins, Origins::These(_));
+        let granted = other
+            .allowed_headers
+            .as_ref()
+            .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
+        let allows_headers = self
+            .allowed_headers
+            .as_ref()
+            .zip(granted)
+            .is_none_or(|(own, granted)| {
+                split_names(granted).all(|name| split_names(own).any(|it| it.eq_ignore_ascii_case(name)))
+            });
+        let allows_method = !self.lists_methods
+            || self.config.methods.contains(method)
+            || SAFELISTED_METHODS.contains(method);
+        !allows_origin(other)
+            || (allows_origin(self)
+                && allows_method
+                && allows_headers
+                && (allows_credentials(self) || !allows_credentials(other)))
+    }
+
+    /// Returns the response headers for a preflight with the headers in `request`. Lists only the methods that `is_allowed` accepts.
+    pub(crate) fn preflight_headers(
+        &self,
+        request: &HeaderMap,
+        is_allowed: impl Fn(&Method) -> bool,
+    ) -> HeaderMap {
         let mut response = HeaderMap::new();
         self.set_allow_origin_headers(request.get(ORIGIN), &mut response);
         let requested_headers = request.get(ACCESS_CONTROL_REQUEST_HEADERS);
         let headers = self.allowed_headers.as_ref().or(requested_headers);
         // Browsers take a literal `*` as the name of a method or header if the request has credentials.
         let requested_method = request.get(ACCESS_CONTROL_REQUEST_METHOD);
-        let methods = self.allowed_methods.as_ref().or(requested_method);
+        let listed = self.config.methods.iter().filter(|method| is_allowed(method));
+        let listed = self.lists_methods.then(|| join_names(listed.map(Method::as_str)));
+        let methods = listed.as_ref().or(requested_method);
         let private = request.get(REQUEST_PRIVATE_NETWORK).filter(|it| *it == TRUE);
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
@@ -142,6 +181,11 @@ fn matches_origin(condition: &OriginMatch, origin: &HeaderValue) -> bool {
         OriginMatch::Exact(exact) => origin.as_bytes().eq_ignore_ascii_case(exact.as_bytes()),
         OriginMatch::Regex(pattern) => pattern.matches(origin.as_bytes()),
     }
+}
+
+fn split_names(list: &HeaderValue) -> impl Iterator<Item = &[u8]> {
+    let names = list.as_bytes().split(|byte| *byte == b',');
+    names.map(<[u8]>::trim_ascii).filter(|name| !name.is_empty())
 }
 
 fn join_names<'t>(texts: impl Iterator<Item = &'t str>) -> HeaderValue {

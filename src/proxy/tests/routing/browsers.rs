@@ -54,6 +54,53 @@ async fn a_preflight_goes_to_the_route_of_the_method_that_it_asks_for() {
 }
 
 #[tokio::test]
+async fn a_preflight_approves_only_what_the_route_of_each_method_allows() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let open = "{origins: ['http://own', 'http://other'], methods: [GET, POST, DELETE], credentials: true, max_age: 9s}";
+    let own = "{origins: 'http://own', methods: [POST, DELETE], credentials: true, max_age: 7s}";
+    let few_headers = &own.replace("max_age", "headers: x-b, max_age");
+    let no_credentials = &own.replace("true", "false");
+    let (all, reads) = (Some("GET,POST,DELETE for 9"), Some("GET for 0"));
+    for (read_methods, write_cors, origin, announced, expected) in [
+        ("methods: GET,", own, "own", "GET", all),
+        ("methods: GET,", own, "own", "DELETE", Some("POST,DELETE for 7")),
+        ("methods: GET,", own, "other", "GET", reads),
+        ("methods: GET,", own, "other", "DELETE", None),
+        ("methods: GET,", few_headers, "own", "GET", reads),
+        ("methods: GET,", no_credentials, "own", "GET", reads),
+        ("", "off", "own", "GET", reads),
+        ("", "off", "own", "POST", None),
+        ("methods: [GET, OPTIONS],", own, "own", "DELETE", all),
+        ("methods: [GET, OPTIONS],", own, "other", "DELETE", None),
+        ("methods: [GET, OPTIONS],", "off", "other", "DELETE", None),
+        ("methods: OPTIONS,", "off", "other", "DELETE", all),
+        ("methods: OPTIONS,", own, "other", "DELETE", None),
+    ] {
+        let yaml = format!(
+            "routes:
+  - {{name: read, {read_methods} upstream: up, cors: {open}}}
+  - {{name: write, methods: [POST, DELETE], upstream: up, cors: {write_cors}}}"
+        );
+        let gateway = Gateway::start(upstream.address, &yaml);
+        for path in ["/items", "/items;a"] {
+            let request = format!(
+                "OPTIONS {path} HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n\
+                 Access-Control-Request-Method: {announced}\r\nAccess-Control-Request-Headers: x-a\r\n\r\n"
+            );
+            let response = with_timeout(gateway.send_request(&request)).await;
+            let header = |name| response.header(&format!("access-control-{name}"));
+            let approved = header("allow-origin").map(|_| {
+                ["allow-methods", "max-age"]
+                    .map(|it| header(it).unwrap())
+                    .join(" for ")
+            });
+            assert_eq!(approved.as_deref(), expected, "{yaml}\n{request}");
+        }
+    }
+    assert_eq!(upstream.connection_count(), 0);
+}
+
+#[tokio::test]
 async fn wildcards_become_names_for_requests_with_credentials() {
     let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(
