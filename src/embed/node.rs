@@ -226,7 +226,7 @@ impl Node {
                 .copied()
                 .partition(|charge| self.needs_hold(charge, decision));
             hold = (!held.is_empty()).then(|| CostHold::new(self, &held, decision, now));
-            self.decider.bill(&fixed, decision, now);
+            self.decider.bill(&fixed, &fixed, decision, now);
         }
         (hold, self.decider.start_gossip_flush(decision.due))
     }

@@ -38,6 +38,16 @@ pub(crate) struct UsageMeter {
     pub(super) tier: RuleId,
     pub(super) rule_name: String,
     pub(super) periods: Vec<MeteredPeriod>,
+    pub(crate) bill: Bill,
+}
+
+/// Identifies the meters of which only one counts a request.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Bill {
+    /// A rule and its tiers.
+    Family(RuleId),
+    /// The enforced rules of a `one_of` group, or its shadow rules.
+    OneOf { group: String, is_shadow: bool },
 }
 
 pub(super) struct MeteredPeriod {
@@ -74,6 +84,13 @@ impl UsageMeter {
             tier: tier_id(rule),
             rule_name: rule.name.clone(),
             periods: periods.map(metered).collect(),
+            bill: match &rule.one_of {
+                Some(group) => Bill::OneOf {
+                    group: group.clone(),
+                    is_shadow: rule.options.shadow,
+                },
+                None => Bill::Family(family_id(rule)),
+            },
         }
     }
 

@@ -367,8 +367,7 @@ impl<'l> Clients<'l> {
     /// Replicates the name of the client that `decision` denied, if it will stay limited for at least a minute.
     #[cold]
     pub fn replicate_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
-        let denier = decision.denier();
-        let denied = denier.and_then(|state| charges.iter().find(|it| it.rule == state.rule));
+        let denied = self.limiter.denied_charge(decision, charges);
         let Some(&charge) = denied.filter(|_| self.store().profiles.len() < DENIED_CLIENT_NAMES_MAX) else {
             return;
         };

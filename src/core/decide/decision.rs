@@ -104,7 +104,7 @@ pub struct WindowState {
 }
 
 /// The kinds of limit, other than windows, that a [`WindowState`] can describe. That struct is public API and cannot get a new
-/// field, so the kind is encoded in its `window.start`. Only `encode` and `decode` know the encoding.
+/// field, so its `window.start` encodes the kind and the position of the key. Only this file knows the encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub(crate) enum NonWindowKind {
@@ -114,11 +114,15 @@ pub(crate) enum NonWindowKind {
 }
 
 impl NonWindowKind {
+    /// The bits of `window.start` that hold the inverted position of the key.
+    const POSITION_MASK: u64 = (u32::MAX as u64) << Self::POSITION_SHIFT;
+    const POSITION_SHIFT: u32 = 2;
+
     /// Decodes the result of [`NonWindowKind::encode`]; `None` for a real window.
     #[inline]
     fn decode(window: Window) -> Option<Self> {
         let mut kinds = [Self::Bucket, Self::Concurrency, Self::Ban].into_iter();
-        kinds.find(|kind| window.start.0 == *kind as u64)
+        kinds.find(|kind| (window.start.0 | Self::POSITION_MASK) == *kind as u64)
     }
 
     /// Encodes this kind and the time of the `reset` for [`WindowState::window`].
@@ -160,6 +164,20 @@ impl WindowState {
             1
         };
         self.rule == charge.rule && !self.is_window() && self.remaining + cost >= self.limit
+    }
+
+    /// Marks the state of a bucket, a concurrency limit or a ban as that of `charge`, which is one of `all`.
+    pub(crate) fn for_charge(mut self, charge: &Charge, all: &[Charge]) -> Self {
+        let of_rule = all.iter().filter(|it| it.rule == charge.rule);
+        let position = of_rule.take_while(|it| it.key != charge.key).count() as u64;
+        self.window.start.0 &= !(position << NonWindowKind::POSITION_SHIFT);
+        self
+    }
+
+    /// Returns the position of this state's charge among those of its rule; `None` for a window.
+    pub(crate) fn key_position(&self) -> Option<usize> {
+        NonWindowKind::decode(self.window)?;
+        usize::try_from(!self.window.start.0 >> NonWindowKind::POSITION_SHIFT).ok()
     }
 
     /// Returns whether this state describes an active ban.
@@ -261,14 +279,17 @@ impl Decision {
         }
     }
 
-    /// Sorts the window states into the order of `charges`.
+    /// Sorts the window states into the order of the rules of `charges`. The states of one rule keep their order.
     pub(crate) fn sort_windows_by(&mut self, charges: &[Charge]) {
         let position = |state: &WindowState| charges.iter().position(|charge| charge.rule == state.rule);
-        let denier = self.denier().copied();
-        self.windows.sort_by_key(position);
-        if let Some(window) = self.windows.iter().position(|state| Some(*state) == denier) {
-            self.outcome = Outcome::Denied { window };
+        if let Outcome::Denied { window } = &mut self.outcome
+            && let Some(denier) = self.windows.get(*window)
+        {
+            let rank = (position(denier), *window);
+            let ranks = self.windows.iter().map(position).zip(0..);
+            *window = ranks.filter(|other| *other < rank).count();
         }
+        self.windows.sort_by_key(position);
     }
 
     /// Combines this admitted decision with `next`, the decision for further charges of the same request.

@@ -3,6 +3,7 @@
 //! For a rule with only windows, [`Limiter::check`] takes no lock that the gossip thread can hold. In reading order:
 //!
 //! - `decision`: the input and the result.
+//! - `charges`: a request with several keys or tiers under one rule.
 //! - `rules`: the active rules.
 //! - `limiter`: the order of a decision.
 //! - `window_check`, `fail_policy`: the check of one window, and the fallback when a mode cannot decide.
@@ -11,6 +12,7 @@
 //! - `reservation`, `resets`: costs that are known later, and resets of a client's usage.
 
 mod admission;
+mod charges;
 mod decision;
 mod denial;
 mod fail_policy;

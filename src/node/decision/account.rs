@@ -1,7 +1,7 @@
 //! Accounts for a final decision: metrics, client names, shadow rules and usage reports.
 //!
-//! Only [`Decider::bill`] and the `billed` charges of [`Decider::hold`] reach a usage report. A request that is counted but not
-//! served, such as a failed login, uses neither.
+//! Only the `billed` charges of [`Decider::bill`] and [`Decider::hold`] reach a usage report. A request that is counted but not
+//! served, such as a failed login, has none.
 
 use weir_core::decide::{Adjustment, Charge, Decision, Outcome, Reservation, SyncAction};
 use weir_core::{Identity, KeyHash, UnixMillis};
@@ -17,7 +17,7 @@ use crate::history::RequestDetails;
 pub struct DecidedRequest<'a> {
     /// The decision of the enforced rules.
     pub decision: &'a Decision,
-    /// The charges of all rules. A denial is attributed to the first charge of the denying rule.
+    /// The charges of all rules.
     pub charges: &'a [Charge],
     /// The attributes to remember if the request is denied.
     pub details: RequestDetails<'a>,
@@ -49,9 +49,7 @@ impl Decider {
         match decision.outcome {
             Outcome::Admitted => counters.count_admitted(charges.iter().map(|charge| charge.rule), worker),
             Outcome::Denied { .. } => {
-                let denied = decision
-                    .denier()
-                    .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
+                let denied = self.limiter.denied_charge(decision, charges);
                 is_new |= counters.record_denied(decision, denied, request.details, worker);
             }
         }
@@ -69,25 +67,19 @@ impl Decider {
         }
     }
 
-    /// Counts the `charge` of a shadow rule for a request that the enforced rules have admitted. Never waits.
+    /// Counts the `charges` of a shadow rule and its tiers for a request that the enforced rules have admitted. Never waits.
     #[must_use]
-    pub fn count_shadow(&self, charge: Charge, slots: &mut Slots, now: UnixMillis) -> Decision {
-        let (decision, permit) = self.limiter.acquire(&[charge], now);
+    pub fn count_shadow(&self, charges: &[Charge], slots: &mut Slots, now: UnixMillis) -> Decision {
+        let (decision, permit) = self.limiter.acquire(charges, now);
         slots.add(permit, &self.gossip_waker);
         drop(self.start_gossip_flush(decision.due));
         decision
     }
 
-    /// Adds the final costs of a served request to the usage reports. The `decision` of a shadow rule can be a denial.
-    pub fn bill<'c>(
-        &self,
-        charges: impl IntoIterator<Item = &'c Charge>,
-        decision: &Decision,
-        now: UnixMillis,
-    ) {
-        for charge in charges {
-            self.limiter.clients().record_usage(charge, decision, None, now);
-        }
+    /// Adds the final cost of each of `charges` that is also in `billed` to its usage report. The `decision` of a shadow rule
+    /// can be a denial.
+    pub fn bill(&self, charges: &[Charge], billed: &[Charge], decision: &Decision, now: UnixMillis) {
+        self.record_usage((charges, billed), decision, None, now);
     }
 
     /// Holds the hits that `decision` has counted for `charges` until their cost is known. The cost is then added to the usage
@@ -101,41 +93,52 @@ impl Decider {
         now: UnixMillis,
     ) -> Reservation {
         let mut reservation = self.limiter.reserve_counted(charges, decision, now);
-        let clients = self.limiter.clients();
-        for charge in charges
-            .iter()
-            .filter(|_| !billed.is_empty() || clients.has_client_tracking_rules())
-        {
-            match billed
-                .iter()
-                .find(|billed| (billed.rule, billed.key) == (charge.rule, charge.key))
-            {
-                Some(billed) => clients.record_usage(billed, decision, Some(&mut reservation), now),
-                None => clients.record_unbilled(charge.rule, now),
-            }
-        }
+        self.record_usage((charges, billed), decision, Some(&mut reservation), now);
         reservation.let_in();
         reservation
     }
 
-    /// Counts the `cost` of a `charge` that had no hold, regardless of its limit. `billed` is as in [`Decider::hold`].
+    /// Counts the `cost` of `charges` that had no hold, regardless of their limits. `billed` is as in [`Decider::hold`].
     #[must_use]
     pub fn count_deferred(
         &self,
-        charge: Charge,
+        charges: &[Charge],
         billed: &[Charge],
         cost: u64,
         now: UnixMillis,
     ) -> SyncAction {
         // Hold hits and settle them immediately, so that the cost reaches the same counter as a cost held at admission.
-        let adjustment = Adjustment::Count(charge.hits.get().into());
-        let held = self.limiter.adjust(charge.rule, charge.key, adjustment, now);
+        let held =
+            self.limiter
+                .adjust_charges(charges, |charge| Adjustment::Count(charge.hits.get().into()), now);
         let decision = Decision {
             windows: held.windows,
             ..Decision::default()
         };
-        let reservation = self.hold(&[charge], billed, &decision, now);
+        let reservation = self.hold(charges, billed, &decision, now);
         held.due
             .max(self.limiter.settle(reservation, &mut [], |_, _| cost))
+    }
+
+    fn record_usage(
+        &self,
+        (charges, billed): (&[Charge], &[Charge]),
+        decision: &Decision,
+        mut reservation: Option<&mut Reservation>,
+        now: UnixMillis,
+    ) {
+        let clients = self.limiter.clients();
+        if billed.is_empty() && !clients.has_client_tracking_rules() {
+            return;
+        }
+        for charge in charges.iter().filter(|it| clients.is_rule_metered(it.rule)) {
+            match billed
+                .iter()
+                .find(|it| (it.rule, it.key) == (charge.rule, charge.key))
+            {
+                Some(billed) => clients.record_usage(billed, decision, reservation.as_deref_mut(), now),
+                None => clients.record_unbilled(charge.rule, now),
+            }
+        }
     }
 }

@@ -118,13 +118,7 @@ impl Evaluator {
             };
             let mut outcomes = [(&peeked, &read_only), (&decision, &counted)].into_iter();
             if let Some((denial, charges)) = outcomes.find(|(it, _)| it.outcome != Outcome::Admitted) {
-                self.record_check(
-                    config,
-                    denial,
-                    denied_charge(charges, denial).as_slice(),
-                    items,
-                    details,
-                );
+                self.record_check(config, denial, charges, items, details);
             }
         } else {
             let mut charges = Cow::from(&counted);
@@ -132,13 +126,27 @@ impl Evaluator {
                 charges.to_mut().push(*charge);
             }
             self.record_check(config, &decision, &charges, items, details);
-            self.decider.bill(&counted, &decision, now);
+            self.decider.bill(&counted, &counted, &decision, now);
         }
         if let Some(announcement) = announcement {
             announcement.wait_until_sent().await;
             self.limiter()
                 .refresh_remaining(&counted, &mut decision, wall_clock());
         }
+        let states_by_key = |charges: &[Charge], decision: &Decision| {
+            let mut states: HashMap<_, Vec<WindowState>> = HashMap::new();
+            for (state, charge) in decision
+                .windows
+                .iter()
+                .zip(self.limiter().charges_of_states(decision, charges))
+            {
+                states
+                    .entry(charge.map(|it| (it.rule, it.key)))
+                    .or_default()
+                    .push(*state);
+            }
+            states
+        };
         let counted_states = states_by_key(&counted, &decision);
         let peeked_states = states_by_key(&read_only, &peeked);
         let status = |(at, item): (usize, &CheckItem<'_>)| {
@@ -147,7 +155,7 @@ impl Evaluator {
                 0 => &peeked_states,
                 _ => &counted_states,
             };
-            let windows = shadow.or_else(|| states.get(&item.rule_and_key()?).copied());
+            let windows = shadow.or_else(|| states.get(&item.rule_and_key()).map(Vec::as_slice));
             let windows = windows.unwrap_or_default();
             let status = |known| LimitStatus::new(known, &config.rules, windows, is_denied, now);
             item.matched_limit.as_ref().map(status).unwrap_or_default()
@@ -201,10 +209,10 @@ impl Evaluator {
         let mut decision = if is_denied || item.hits == 0 {
             limiter.peek(&[charge], now)
         } else {
-            let mut decision = self.decider.count_shadow(charge, &mut Slots::default(), now);
+            let mut decision = self.decider.count_shadow(&[charge], &mut Slots::default(), now);
             limiter.commit_held_hits(&[charge], &mut decision, now);
             drop(self.decider.start_gossip_flush(decision.due));
-            self.decider.bill([&charge], &decision, now);
+            self.decider.bill(&[charge], &[charge], &decision, now);
             decision
         };
         if !is_denied && decision.outcome != Outcome::Admitted {
@@ -241,40 +249,6 @@ fn charges_for_items<'i, 'q: 'i>(
         Ok(Charge { rule, key, hits })
     };
     order.into_iter().map(charge).collect()
-}
-
-type WindowStatesByKey<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
-
-/// Groups the window states of `decision` by rule and key. The states must be in the order of `charges`.
-fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStatesByKey<'d> {
-    let mut states = WindowStatesByKey::new();
-    let mut rest = decision.windows.as_slice();
-    for charge in charges {
-        // A rule has at most one limit of each kind and period, so a repeated limit starts the states of the next charge. The
-        // number of limits cannot be used, because it can change within a configuration generation.
-        let limit =
-            |state: &WindowState| (state.period, state.is_window(), state.is_bucket(), state.is_ban());
-        let first = rest.first().map(limit);
-        let is_own = |&(at, state): &(usize, &WindowState)| {
-            state.rule == charge.rule && (at == 0 || Some(limit(state)) != first)
-        };
-        let count = rest.iter().enumerate().take_while(is_own).count();
-        let (own, others) = rest.split_at(count);
-        states.insert((charge.rule, charge.key), own);
-        rest = others;
-    }
-    states
-}
-
-/// Returns the denied charge. Several `charges` can have the same rule.
-fn denied_charge(charges: &[Charge], decision: &Decision) -> Option<Charge> {
-    let Outcome::Denied { window } = decision.outcome else {
-        return None;
-    };
-    let denying = decision.windows.get(window)?;
-    let mut all = states_by_key(charges, decision).into_iter();
-    let (id, _) = all.find(|(_, states)| states.iter().any(|state| std::ptr::eq(state, denying)))?;
-    charges.iter().copied().find(|it| (it.rule, it.key) == id)
 }
 
 impl CheckItem<'_> {

@@ -90,8 +90,8 @@ pub(super) struct PoolPlan {
     /// The states of the pools that have granted the request.
     pub(super) granted_pool_states: SmallVec<[WindowState; 2]>,
     pub(super) permit: Permit,
-    /// The rule index and the claim that the request holds while it is at the head of that rule's queue.
-    pub(super) queue_head_claim: Option<(usize, PoolRequest)>,
+    /// The claim that the request holds while it is at the head of the queue of this charge.
+    pub(super) queue_head_claim: Option<(Charge, PoolRequest)>,
     /// The failed attempts at the head of the queue.
     pub(super) failed_attempt_count: u32,
     /// The request's position in the lease queues. It is taken before the first pool that requires leases, and held until the

@@ -73,7 +73,10 @@ impl StageRunner<'_> {
                 continue;
             };
             if let Some(state) = extra.active_ban(counters, charge, now) {
-                return self.deny(Decision::denied_by(state, DenialReason::DenyList));
+                return self.deny(Decision::denied_by(
+                    state.for_charge(charge, charges),
+                    DenialReason::DenyList,
+                ));
             }
             let (charge, queue) = (*charge, self.with_remaining_wait(extra.queue));
             let pools = extra.pools_of(counters, charge.key, now);
@@ -150,7 +153,7 @@ impl StageRunner<'_> {
         let RequestContext { now, waker, .. } = self.request;
         match wait.queue_head_claim.poll(waker, now.wall) {
             RequestState::Granted => {
-                self.plan.queue_head_claim = Some((wait.charge.rule, wait.queue_head_claim));
+                self.plan.queue_head_claim = Some((wait.charge, wait.queue_head_claim));
                 Continue(AdmissionStage::TryLimits)
             }
             RequestState::Waiting(_) if now.monotonic < wait.deadline => {
@@ -165,17 +168,23 @@ impl StageRunner<'_> {
     fn deny_queued(&mut self, charge: &Charge) -> NextStage {
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
         let mut decision = self.request.peek_windows();
-        let extra = self.request.table.non_window_limits(charge.rule);
-        let is_own = |state: &WindowState| state.rule == charge.rule;
-        if let Some(bucket) = extra.and_then(NonWindowLimits::bucket)
-            && !decision.windows.iter().any(is_own)
-        {
+        let RequestContext { table, charges, .. } = self.request;
+        let extra = table.non_window_limits(charge.rule);
+        let find = |is_wanted: &dyn Fn(&Charge) -> bool| {
+            let mut owners = table.charges_of_states(&decision.windows, charges);
+            owners.position(|owner| owner.is_some_and(|it| it.key == charge.key && is_wanted(it)))
+        };
+        let mut own = find(&|it| it.rule == charge.rule);
+        // The state of a shared counter can be that of another tier.
+        let shared = find(&|it| table.rules.is_same_family(it, charge));
+        if let Some(bucket) = extra.and_then(NonWindowLimits::bucket).filter(|_| own.is_none()) {
             let status = bucket.for_key(charge.key).status(counters, 0, now);
             let state = bucket.to_window_state(charge.rule, status, true, now);
-            decision.windows.push(state);
+            own = Some(decision.windows.len());
+            decision.windows.push(state.for_charge(charge, charges));
         }
         if decision.outcome == Outcome::Admitted
-            && let Some(window) = decision.windows.iter().position(is_own)
+            && let Some(window) = own.or(shared)
         {
             // The remaining hits are reserved for the queued requests.
             decision.outcome = Outcome::Denied { window };
@@ -232,7 +241,10 @@ impl StageRunner<'_> {
         let (counters, own) = (limiter.counters(), pool.for_key(charge.key));
         let Some(claim) = PoolRequest::new(counters, own, pool.cost(&charge), wait, now.wall) else {
             let state = pool.to_window_state(charge.rule, own.status(counters, 0, now.wall), true, now.wall);
-            return self.deny_by_pool(state, DenialReason::Overflow);
+            return self.deny_by_pool(
+                state.for_charge(&charge, self.request.charges),
+                DenialReason::Overflow,
+            );
         };
         self.poll_pool(claim, now.monotonic + time, queue.is_some())
     }
@@ -286,7 +298,9 @@ impl StageRunner<'_> {
         };
         self.state.wakes_replication |= claim.take_replication_wake_flag();
         let is_denied = progress == RequestState::Denied;
-        let state = pool.to_window_state(charge.rule, claim.status(), is_denied, now.wall);
+        let state = pool
+            .to_window_state(charge.rule, claim.status(), is_denied, now.wall)
+            .for_charge(&charge, self.request.charges);
         match progress {
             RequestState::Granted => {
                 self.plan.granted_pool_states.push(state);
@@ -365,7 +379,7 @@ impl StageRunner<'_> {
         self.plan.granted_pool_states.clear();
         self.plan.lease_ticket = None;
         let head = self.plan.queue_head_claim.as_ref();
-        if head.is_none_or(|head| head.0 != charge.rule) {
+        if head.is_none_or(|(head, _)| (head.rule, head.key) != (charge.rule, charge.key)) {
             return self.join_queue(charge);
         }
         self.state.wait_history.waited_in_rule_queue = true;
@@ -383,7 +397,7 @@ impl StageRunner<'_> {
             DenialReason::InFlight => self.longest_rule_queue_limit(rule)?,
             _ => self.rule_queue_limit(rule)?,
         };
-        let charge = charges.iter().find(|charge| charge.rule == rule)?;
+        let charge = table.denied_charge(&self.state.decision, charges)?;
         let wait = limiter.fits_at(table, charges, now.wall).map_or(
             QUEUE_POLL_INTERVAL
                 .min(Duration::from_millis(1) * self.plan.failed_attempt_count.saturating_add(1)),

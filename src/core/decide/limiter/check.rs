@@ -342,22 +342,20 @@ impl Limiter {
             return;
         }
         let (table, scope) = (self.table.load(), LeaseScope::FREE);
-        for charge in charges {
-            // Settling such a cost has already refreshed its windows.
-            if (table.rules.get(charge.rule)).is_none_or(|rule| rule.options.hits.is_known_later()) {
-                continue;
-            }
-            for entry in table.windows(charge.rule) {
-                let check = WindowCheck { entry, charge, scope };
-                let Some(current) = bounded_window_state(&check, &self.counters, now) else {
-                    continue;
-                };
-                let mut states = decision.windows.iter_mut();
-                if let Some(state) =
-                    states.find(|state| (state.rule, state.window) == (current.rule, current.window))
-                {
-                    state.remaining = state.remaining.min(current.remaining);
-                }
+        let owners: SmallVec<[_; 4]> = table.charges_of_states(&decision.windows, charges).collect();
+        for (state, charge) in decision.windows.iter_mut().zip(owners) {
+            // Settling a cost that is known later has already refreshed its windows.
+            if let Some(charge) = charge
+                && (table.rules.get(charge.rule)).is_some_and(|rule| !rule.options.hits.is_known_later())
+                && let Some(entry) = table
+                    .windows(charge.rule)
+                    .iter()
+                    .find(|it| it.period == state.period)
+                && let Some(current) =
+                    bounded_window_state(&WindowCheck { entry, charge, scope }, &self.counters, now)
+                && current.window == state.window
+            {
+                state.remaining = state.remaining.min(current.remaining);
             }
         }
     }
@@ -366,7 +364,7 @@ impl Limiter {
         let mut windows = SmallVec::new();
         let (mut longest, mut outcome, mut reason) = (None, Outcome::Admitted, DenialReason::default());
         for charge in charges {
-            for entry in table.windows(charge.rule) {
+            for entry in table.windows_of(charge, charges) {
                 let scope = LeaseScope::FREE;
                 let (state, denial) = peek_window(&WindowCheck { entry, charge, scope }, &self.counters, now);
                 let wait = Some((state.reset_seconds, state.window.end));

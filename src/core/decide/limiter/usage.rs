@@ -44,15 +44,25 @@ impl Limiter {
     /// Changes the usage of `key` in every window of the rule at `index`.
     #[must_use]
     pub fn adjust(&self, index: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
+        self.adjust_charges(&[Charge::single_hit(index, key)], |_| change, now)
+    }
+
+    /// Changes the usage in every counter of `charges` once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adjust_charges(
+        &self,
+        charges: &[Charge],
+        change: impl Fn(&Charge) -> Adjustment,
+        now: UnixMillis,
+    ) -> KeyUsage {
         let (table, counters) = (self.table.load(), &*self.counters);
-        let charge = &Charge::single_hit(index, key);
         let mut usage = KeyUsage::default();
-        for entry in table.windows(index) {
-            let (scope, window) = (LeaseScope::FREE, entry.period.window_at(now));
-            let check = WindowCheck { entry, charge, scope };
+        for check in table.window_checks(charges, LeaseScope::FREE) {
+            let (entry, window) = (check.entry, check.entry.period.window_at(now));
             let row = check.row_key(counters, window);
             let mode = entry.schedule.policy_at(window.start).mode;
-            let changed = match change {
+            let changed = match change(check.charge) {
                 Adjustment::Count(0) => None,
                 Adjustment::Count(hits) => {
                     usage.created |= counters.counts_of(&row).own == 0;
@@ -165,8 +175,9 @@ impl Limiter {
         if decision.outcome != Outcome::Admitted {
             return reservation;
         }
-        for (state_index, state) in decision.windows.iter().enumerate() {
-            let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
+        let owners = table.charges_of_states(&decision.windows, charges);
+        for (state_index, (state, charge)) in decision.windows.iter().zip(owners).enumerate() {
+            let Some(charge) = charge else {
                 continue;
             };
             if state.is_window() {

@@ -334,7 +334,7 @@ impl RuleTable {
             let entry = settings.filter(|entry| entry.has_operator_bans)?;
             let client = ClientId::new(entry.family_id, charge.key);
             let (since, until) = counters.client_store().ban(client, now)?;
-            Some(ban_state(charge.rule, until.since(since), until, now))
+            Some(ban_state(charge.rule, until.since(since), until, now).for_charge(charge, charges))
         });
         bans.max_by_key(|state| state.window.end)
     }
@@ -361,7 +361,7 @@ impl RuleTable {
     /// Returns a check for every window that `charges` count in, in order.
     pub(crate) fn window_checks<'a>(&'a self, charges: &'a [Charge], scope: LeaseScope) -> WindowChecks<'a> {
         let checks = |charge: &'a Charge| {
-            let windows = self.windows(charge.rule).iter();
+            let windows = self.windows_of(charge, charges);
             windows.map(move |entry| WindowCheck { entry, charge, scope })
         };
         charges.iter().flat_map(checks).collect()

@@ -10,14 +10,16 @@ use crate::state::shared::ProxyShared;
 #[derive(Default)]
 pub(crate) struct DeferredCharges {
     pub(crate) charges: Charges,
+    /// The charges whose costs are also usage.
+    pub(crate) billed: Charges,
     /// The window states of the charges whose rules are enforced.
     windows: Vec<WindowState>,
 }
 
 impl DeferredCharges {
-    /// Removes from `charges` and returns the charges that can be deferred. A charge can be deferred if it reserves no hits and
-    /// its limit is not exhausted. The remaining charges go through the ordinary decision, which also handles denials, queues
-    /// and bans.
+    /// Removes from `charges` and returns the charges that can be deferred. Those of a rule can be if it reserves no hits and
+    /// none of its limits is exhausted. The remaining charges go through the ordinary decision, which also handles denials,
+    /// queues and bans.
     #[inline]
     pub(crate) fn extract_deferrable(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
         if shared.deferred_cost_rules.is_empty() {
@@ -25,21 +27,25 @@ impl DeferredCharges {
         }
         let mut deferred = Box::<Self>::default();
         for charges in charges {
-            charges.retain(|charge| {
-                !(shared.deferred_cost_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge))
-            });
+            for family in shared.rules.families(&std::mem::take(charges)) {
+                if !(shared.deferred_cost_rules.contains(&family[0].rule)
+                    && deferred.try_defer(shared, family))
+                {
+                    charges.extend_from_slice(family);
+                }
+            }
         }
         (!deferred.charges.is_empty()).then_some(deferred)
     }
 
-    fn try_defer(&mut self, shared: &ProxyShared, charge: Charge) -> bool {
-        let decision = shared.limiter().peek(&[charge], wall_clock());
+    fn try_defer(&mut self, shared: &ProxyShared, family: &[Charge]) -> bool {
+        let decision = shared.limiter().peek(family, wall_clock());
         // An older node can add a rate or a concurrency limit at runtime.
         if decision.outcome != Outcome::Admitted || !decision.windows.iter().all(WindowState::is_window) {
             return false;
         }
-        self.charges.push(charge);
-        let rule = shared.rules.get(charge.rule);
+        self.charges.extend_from_slice(family);
+        let rule = shared.rules.get(family[0].rule);
         if rule.is_some_and(|rule| !rule.options.shadow) {
             self.windows.extend(decision.windows);
         }
@@ -54,21 +60,25 @@ impl DeferredCharges {
         decision.windows.extend(self.windows.iter().copied());
     }
 
-    /// Counts the `cost` of each charge regardless of its limit, and updates the `windows` of the decision. The costs of
-    /// the `billed` charges are also usage.
+    /// Counts the `cost` of each rule regardless of its limits, and updates the `windows` of the decision.
     pub(crate) fn count_final_costs(
         &self,
         shared: &ProxyShared,
-        billed: &[Charge],
         windows: &mut [WindowState],
         cost: impl Fn(&Charge) -> u64,
     ) -> SyncAction {
         let now = wall_clock();
         let mut action = SyncAction::No;
-        let costs = self.charges.iter().map(|charge| (*charge, cost(charge)));
-        for (charge, cost) in costs.filter(|(_, cost)| *cost > 0) {
-            action = action.max(shared.decider().count_deferred(charge, billed, cost, now));
-            for state in windows.iter_mut().filter(|state| state.rule == charge.rule) {
+        let costs = shared
+            .rules
+            .families(&self.charges)
+            .map(|family| (family, cost(&family[0])));
+        for (family, cost) in costs.filter(|(_, cost)| *cost > 0) {
+            action = action.max(shared.decider().count_deferred(family, &self.billed, cost, now));
+            for state in windows
+                .iter_mut()
+                .filter(|state| family.iter().any(|it| it.rule == state.rule))
+            {
                 state.remaining = state.remaining.saturating_sub(cost);
             }
         }

@@ -4,7 +4,6 @@
 //! - `before_body`: the denials that need no body.
 //! - `state`: the decision and the reserved costs of one request.
 //! - `deferred_cost`: costs that are counted only after the response.
-//! - `several_keys`: a rule that charges one request under several keys.
 //! - `templated`: headers and denials from templates.
 //! - `quota`: the route that reports a caller's limits.
 //! - `target`: the result of the step.
@@ -13,7 +12,6 @@ pub(super) mod admit;
 pub(super) mod before_body;
 pub(super) mod deferred_cost;
 mod quota;
-mod several_keys;
 pub(super) mod state;
 pub(super) mod target;
 mod templated;

@@ -20,7 +20,7 @@ use weir_node::{AttemptResult, DecidedRequest, PendingDecision, PendingGossipFlu
 use weir_telemetry::clock::wall_clock;
 
 use super::deferred_cost::DeferredCharges;
-use super::{several_keys, templated};
+use super::templated;
 use crate::exchange::request::context::RequestContext;
 use crate::exchange::response::reply::{ClientResponse, ResponseOrigin};
 use crate::local_reply::{LlmError, Rejection};
@@ -142,10 +142,7 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
-        let mut charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
-        if plan.may_have_several_keys(subject) {
-            several_keys::put_exhausted_first(shared, &mut charges);
-        }
+        let charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
         for rule in shadowed {
             self.shadow_denying_rules.push(rule);
             let details = context.details(subject.caller.as_ref());
@@ -192,9 +189,9 @@ impl<'c> RateLimitState<'c> {
         caller: Option<&Caller<'_>>,
     ) -> Decision {
         let (mut enforced, mut shadows) = (Charges::new(), Charges::new());
-        // The charges for usage reports, which no limit caps.
-        let mut metered = Charges::new();
         let shared = context.shared();
+        // The charges for usage reports, which no limit caps.
+        let mut metered = shared.limiter().billed_charges(charges);
         // Use the limiter's rules, which include runtime overrides, because the cost is capped at the current limit.
         let (rules, now) = (shared.limiter().rules(), wall_clock());
         for charge in charges {
@@ -206,11 +203,13 @@ impl<'c> RateLimitState<'c> {
             let head = (request.method(), request.headers());
             let hits = shared.limiter().request_cost((rule, charge), route, head, now);
             let charge = Charge { hits, ..*charge };
-            if plan.records_client_names() && shared.limiter().clients().is_rule_metered(charge.rule) {
+            if let Some(billed) = metered
+                .iter_mut()
+                .find(|it| (it.rule, it.key) == (charge.rule, charge.key))
+            {
                 let base = route.unwrap_or(rule.hits);
                 let cost = rule.options.hits.uncapped_cost(base, head.0, head.1);
-                let hits = cost.unwrap_or(hits).max(hits);
-                metered.push(Charge { hits, ..charge });
+                billed.hits = cost.unwrap_or(hits).max(hits);
             }
             if rule.options.shadow {
                 shadows.push(charge);
@@ -224,15 +223,17 @@ impl<'c> RateLimitState<'c> {
             // Read the clock again, because the decision may have waited.
             let now = wall_clock();
             self.reserve_costs(context, (&enforced, &metered), &decision, true, now);
-            for charge in &shadows {
-                decision.created |= self.count_shadow_charge(context, charge, &metered, caller, now);
+            for family in shared.rules.families(&shadows) {
+                decision.created |= self.count_shadow_charges(context, family, &metered, caller, now);
             }
-            if let Some(deferred) = deferred {
+            if let Some(mut deferred) = deferred {
                 deferred.add_windows_to(&mut decision);
-                self.costs.extend(deferred.charges.iter().map(|charge| RuleCost {
-                    charged_hits: 0,
-                    ..RuleCost::new(find_same_rule_charge(&metered, charge).unwrap_or(charge))
-                }));
+                self.costs
+                    .extend(shared.rules.families(&deferred.charges).map(|family| RuleCost {
+                        charged_hits: 0,
+                        ..RuleCost::new(find_same_rule_charge(&metered, &family[0]).unwrap_or(&family[0]))
+                    }));
+                deferred.billed = metered;
                 self.deferred_charges = Some(deferred);
             }
         }
@@ -252,27 +253,21 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let decider = shared.decider();
         let mut by_headers = Charges::new();
-        for (index, charge) in charges.iter().enumerate() {
-            let own = several_keys::decision_for_key(decision, charges, index);
-            let decision = own.as_ref().unwrap_or(decision);
+        for family in shared.rules.families(charges) {
+            let charge = &family[0];
             if shared.metering.reads_llm_usage(charge.rule) {
                 let worker = context.connection.worker();
                 let new = || Box::new(ResponseCostMeter::new(&shared.metering, worker.index()));
                 let usage_meter = self.usage_meter.get_or_insert_with(new);
-                usage_meter.add_hold(charge, decider.hold(&[*charge], metered, decision, now));
+                usage_meter.add_hold(charge, decider.hold(family, metered, decision, now));
                 continue;
             }
             self.costs.push(RuleCost::new(charge));
             let rule = shared.rules.get(charge.rule);
-            if !rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
-                decider.bill(find_same_rule_charge(metered, charge), decision, now);
-            } else if own.is_some() {
-                self.holds.push(HeldHits {
-                    reservation: decider.hold(&[*charge], metered, decision, now),
-                    is_enforced,
-                });
+            if rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
+                by_headers.extend_from_slice(family);
             } else {
-                by_headers.push(*charge);
+                decider.bill(family, metered, decision, now);
             }
         }
         if !by_headers.is_empty() {
@@ -288,22 +283,23 @@ impl<'c> RateLimitState<'c> {
         !self.holds.is_empty() || self.deferred_charges.is_some()
     }
 
-    /// Counts the charge of a shadow rule. Returns whether the client's name must be recorded.
-    fn count_shadow_charge(
+    /// Counts the charges of a shadow rule and its tiers. Returns whether the client's name must be recorded.
+    fn count_shadow_charges(
         &mut self,
         context: &RequestContext<'c>,
-        charge: &Charge,
+        family: &[Charge],
         metered: &[Charge],
         caller: Option<&Caller<'_>>,
         now: UnixMillis,
     ) -> bool {
         let shared = context.shared();
-        let decision = shared.decider().count_shadow(*charge, &mut self.slots, now);
-        let is_admitted = decision.outcome == Outcome::Admitted;
-        let is_first_denial =
-            !is_admitted && self.record_shadow_denial(shared, &decision, charge, context.details(caller));
-        if is_admitted || find_same_rule_charge(metered, charge).is_some() {
-            self.reserve_costs(context, (&[*charge], metered), &decision, false, now);
+        let decision = shared.decider().count_shadow(family, &mut self.slots, now);
+        let denied = shared.limiter().denied_charge(&decision, family);
+        let is_first_denial = denied.is_some_and(|charge| {
+            self.record_shadow_denial(shared, &decision, charge, context.details(caller))
+        });
+        if decision.outcome == Outcome::Admitted || find_same_rule_charge(metered, &family[0]).is_some() {
+            self.reserve_costs(context, (family, metered), &decision, false, now);
         }
         decision.created || is_first_denial
     }
@@ -363,12 +359,22 @@ impl<'c> RateLimitState<'c> {
         if self.should_log_client_identity {
             self.counted_client = counted_client(context, decision, charges, plan, subject);
             if plan.is_enforced_at_fixed_cost() && decision.outcome == Outcome::Admitted {
-                self.costs.extend(charges.iter().map(RuleCost::new));
+                self.costs.extend(
+                    shared
+                        .rules
+                        .families(charges)
+                        .map(|family| RuleCost::new(&family[0])),
+                );
             }
         }
         let Outcome::Denied { window } = decision.outcome else {
             if plan.records_client_names() && plan.is_enforced_at_fixed_cost() {
-                decider.bill(charges, decision, wall_clock());
+                decider.bill(
+                    charges,
+                    &shared.limiter().billed_charges(charges),
+                    decision,
+                    wall_clock(),
+                );
             }
             return Ok(());
         };
@@ -450,12 +456,7 @@ impl<'c> RateLimitState<'c> {
                 let found = self.costs.iter().find(|cost| cost.rule == charge.rule);
                 found.map_or(0, |cost| cost.charged_hits)
             };
-            action = action.max(deferred.count_final_costs(
-                shared,
-                &deferred.charges,
-                &mut decision.windows,
-                cost,
-            ));
+            action = action.max(deferred.count_final_costs(shared, &mut decision.windows, cost));
         }
         if let Some(announcement) = shared.decider().start_gossip_flush(action) {
             self.pending_count_announcement = Some(announcement);
@@ -611,19 +612,24 @@ fn counted_client(
     subject: &RequestAttrs<'_>,
 ) -> Option<Rc<RateLimitIdentity>> {
     let tightest = match decision.outcome {
-        Outcome::Denied { window } => decision.windows.get(window),
+        Outcome::Denied { window } => window,
         Outcome::Admitted => {
-            let left = |state: &&WindowState| {
+            let left = |(_, state): &(usize, &WindowState)| {
                 u128::from(state.remaining) * 1_000_000 / u128::from(state.limit.max(1))
             };
-            decision.windows.iter().min_by_key(left)
+            decision.windows.iter().enumerate().min_by_key(left)?.0
         }
     };
-    let (index, shared, peer) = (tightest?.rule, context.shared(), context.connection.peer());
+    let (shared, peer) = (context.shared(), context.connection.peer());
+    let charge = (*shared
+        .limiter()
+        .charges_of_states(decision, charges)
+        .get(tightest)?)?;
+    let index = charge.rule;
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
-    plan.for_each_identity(charges, subject, shared.hasher(), |charge, identity| {
-        if charge.rule == index && bytes_max > 0 && value.is_none() {
+    plan.for_each_identity(&[*charge], subject, shared.hasher(), |charge, identity| {
+        if bytes_max > 0 {
             if shared.limiter().clients().is_credential(index, identity) {
                 value = Some(format!("key:{}", charge.key));
                 return;

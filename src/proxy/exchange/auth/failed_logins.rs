@@ -82,7 +82,7 @@ impl LoginOutcome {
         };
         deferred.add_windows_to(decision);
         let cost = |charge: &Charge| cost(charge.rule, charge.hits);
-        let action = deferred.count_final_costs(shared, NOT_BILLED, &mut decision.windows, cost);
+        let action = deferred.count_final_costs(shared, &mut decision.windows, cost);
         decision.due = decision.due.max(action);
         deferred.charges
     }
@@ -149,12 +149,12 @@ impl<'c> LoginAttempt<'c> {
             deferred,
         };
         let mut shadow_denials = Vec::new();
-        for charge in shadows {
-            let decision = decider.count_shadow(charge, &mut Slots::default(), now);
-            let reservation = decider.hold(&[charge], NOT_BILLED, &decision, now);
-            match decision.outcome {
-                Outcome::Admitted => holds.shadows.push(reservation),
-                Outcome::Denied { .. } => shadow_denials.push((charge, decision)),
+        for family in shared.rules.families(&shadows) {
+            let decision = decider.count_shadow(family, &mut Slots::default(), now);
+            let reservation = decider.hold(family, NOT_BILLED, &decision, now);
+            match shared.limiter().denied_charge(&decision, family) {
+                None => holds.shadows.push(reservation),
+                Some(charge) => shadow_denials.push((*charge, decision)),
             }
         }
         Ok(Some(Box::new(Self {

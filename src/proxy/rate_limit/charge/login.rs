@@ -25,7 +25,7 @@ impl ChargePlan {
         if let Some(readings) = &self.readings {
             let Ok(all) = readings
                 .charges::<Infallible>(subject, |plan, subject| Ok(plan.login_charges(subject, hasher)));
-            return all;
+            return self.group_by_family(all, subject, hasher);
         }
         let mut charges = Charges::new();
         let global = RuleSelectors::matches(self.global_selectors.as_deref(), subject);

@@ -11,7 +11,7 @@ use weir_config::{
     Config, CounterNames, DenyReason, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
     SelectableRule, for_each_applicable_rule, rule_headers, selector_headers,
 };
-use weir_core::clients::PropertiesByRule;
+use weir_core::clients::{PropertiesByRule, parent_rule_name};
 use weir_core::decide::{Charge, Rules};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope};
 
@@ -34,6 +34,8 @@ type IndexedRule = (usize, RuleDefinition, Option<Arc<RuleSelectors>>);
 /// The active rules in configuration order, with their selectors, indexed by route and upstream.
 pub(crate) struct RuleIndex<'c> {
     rules: Vec<IndexedRule>,
+    /// The position in `rules` of each rule and tier, by its name.
+    positions: HashMap<String, usize>,
     /// The positions in `rules` of the rules for each route name, for each upstream name, and for all requests.
     by_route: HashMap<String, Vec<usize>>,
     by_upstream: HashMap<String, Vec<usize>>,
@@ -81,6 +83,11 @@ impl<'c> RuleIndex<'c> {
             config: root,
             properties_by_rule: root.rule_properties(),
             consumer_group_names: group_names.unwrap_or_default(),
+            positions: rules
+                .iter()
+                .map(|(_, rule, _)| rule.name.clone())
+                .zip(0..)
+                .collect(),
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
             unscoped_rules: Vec::new(),
@@ -178,7 +185,10 @@ impl<'c> RuleIndex<'c> {
                 Folding::Text
             };
             let field_access = (FieldUse::of(*rule_index, rule), folding);
+            let position = self.positions[&rule.name];
             exclusion_sets[set].push(PlannedRule {
+                position,
+                family_position: *self.positions.get(parent_rule_name(rule)).unwrap_or(&position),
                 reads_body,
                 reads_model: rule.reads_model(),
                 rule_index: *rule_index,
@@ -226,6 +236,10 @@ pub(crate) struct ChargePlan {
 
 pub(super) struct PlannedRule {
     pub(super) rule_index: usize,
+    /// The position in the configuration, in which tiers precede their rule.
+    pub(super) position: usize,
+    /// The position of the rule to which this tier belongs, or else `position`.
+    pub(super) family_position: usize,
     hits: Hits,
     /// Whether `hits` is a cost specific to this route.
     has_route_cost: bool,
@@ -318,11 +332,6 @@ impl ChargePlan {
         self.readings = Some(Box::new(ReadingPlans { all }));
     }
 
-    /// Returns whether one rule can charge `subject` under several keys.
-    pub(crate) fn may_have_several_keys(&self, subject: &RequestAttrs<'_>) -> bool {
-        self.readings.is_some() || subject.body_fields.is_some()
-    }
-
     /// Returns the headers whose values the rules must take from authentication, not from the client.
     #[inline]
     pub(crate) fn identity_headers(&self) -> &[HeaderName] {
@@ -409,7 +418,7 @@ impl ChargePlan {
     }
 
     /// Returns the rate limit charges of a request, or none if the request is exempt. If a shadow rule would reject the
-    /// request, the rule is added to `shadowed`.
+    /// request, the rule is added to `shadowed`. The charges of a rule and its tiers are adjacent, with the billed one first.
     ///
     /// # Errors
     /// The request is rejected.
@@ -420,10 +429,12 @@ impl ChargePlan {
         hasher: &IdentityHasher,
         shadowed: &mut SmallVec<[usize; 2]>,
     ) -> Result<Charges, RuleDenial> {
-        match subject.body_fields {
+        let merged = match subject.body_fields {
+            None if self.readings.is_none() => return self.select_charges(subject, hasher, shadowed),
             None => self.select_charges(subject, hasher, shadowed),
             Some(fields) => charges_for_all_values(fields, || self.select_charges(subject, hasher, shadowed)),
-        }
+        };
+        Ok(self.group_by_family(merged?, subject, hasher))
     }
 
     fn select_charges(

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use http::Method;
+use weir_core::IdentityHasher;
+use weir_core::decide::Charge;
 
 use super::captures::{CapturedValues, Captures};
 use super::plan::{ChargePlan, Charges, merge_charges};
@@ -58,5 +60,38 @@ impl ReadingPlans {
             merge_charges(&mut all, select(&reading.plan, &reading.subject(request))?);
         }
         Ok(all)
+    }
+}
+
+impl ChargePlan {
+    /// Makes the merged `charges` of each rule and its tiers adjacent, and gives them their highest cost.
+    ///
+    /// The first of them is billed: the first tier that matches, under the key of the earliest reading. A reading that lacks the
+    /// key comes last, because its IP address names no payer.
+    #[inline(never)]
+    pub(super) fn group_by_family(
+        &self,
+        mut charges: Charges,
+        subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
+    ) -> Charges {
+        let planned = |charge: &Charge| self.plans().find_map(|plan| plan.rule(charge.rule));
+        let family_of = |charge: &Charge| planned(charge).map(|rule| rule.family_position);
+        charges.sort_by_key(family_of);
+        for family in charges.chunk_by_mut(|one, next| family_of(one) == family_of(next)) {
+            family.sort_by_key(|charge| {
+                planned(charge).map(|rule| {
+                    (
+                        charge.key == rule.key.address_hash(subject, hasher),
+                        rule.position,
+                    )
+                })
+            });
+            let cost = family
+                .iter()
+                .fold(family[0].hits, |cost, charge| cost.max(charge.hits));
+            family.iter_mut().for_each(|charge| charge.hits = cost);
+        }
+        charges
     }
 }

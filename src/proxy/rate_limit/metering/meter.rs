@@ -153,13 +153,8 @@ impl ResponseCostMeter {
         }
         let (tokens, estimate) = self.tokens_to_charge(ending);
         self.charged_tokens = Some(Box::new((tokens, estimate)));
-        for charge in std::mem::take(&mut self.free_charges) {
-            let reservation = (tokens != LlmTokens::default()).then(|| self.reserve_served(&charge));
-            self.charges.push(RuleCharge {
-                rule_index: charge.rule,
-                hits: 0,
-                reservation,
-            });
+        if !self.free_charges.is_empty() {
+            self.hold_free_charges(tokens);
         }
         let observed = self.scanner.observed();
         let parts = observed.tokens_by_model(tokens);
@@ -210,12 +205,23 @@ impl ResponseCostMeter {
         entry.add_usage(usage, self.charges.iter().filter_map(named));
     }
 
-    /// Holds `charge` after its request was served. If its limit has no room, it counts only in usage reports.
-    fn reserve_served(&self, charge: &Charge) -> Reservation {
-        let decider = &self.metering.decider;
-        let now = wall_clock();
-        let decision = decider.count_shadow(*charge, &mut Slots::default(), now);
-        decider.hold(&[*charge], &[*charge], &decision, now)
+    /// Holds the charges of a free call that has used `tokens` after all. If a limit has no room, they count only in usage
+    /// reports.
+    fn hold_free_charges(&mut self, tokens: LlmTokens) {
+        let (decider, now) = (&self.metering.decider, wall_clock());
+        let charges = std::mem::take(&mut self.free_charges);
+        let billed = decider.limiter().billed_charges(&charges);
+        for family in decider.limiter().rules().families(&charges) {
+            let reservation = (tokens != LlmTokens::default()).then(|| {
+                let decision = decider.count_shadow(family, &mut Slots::default(), now);
+                decider.hold(family, &billed, &decision, now)
+            });
+            self.charges.push(RuleCharge {
+                rule_index: family[0].rule,
+                hits: 0,
+                reservation,
+            });
+        }
     }
 
     fn tokens_to_charge(&self, ending: ExchangeEnd) -> (LlmTokens, Option<Estimate>) {
