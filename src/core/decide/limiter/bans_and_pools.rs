@@ -56,8 +56,7 @@ impl Limiter {
             reason => reason == DenialReason::Limit,
         };
         let denier = decision.denier().filter(is_abuse);
-        let Some(charge) = denier.and_then(|state| charges.iter().find(|charge| charge.rule == state.rule))
-        else {
+        let Some(charge) = denier.and_then(|_| table.denied_charge(decision, charges)) else {
             return;
         };
         let extra = table.non_window_limits(charge.rule);
@@ -198,7 +197,7 @@ impl Limiter {
                     let window = decision.windows.len();
                     (decision.outcome, decision.reason) = (Outcome::Denied { window }, reason);
                 }
-                decision.windows.push(state);
+                decision.windows.push(state.for_charge(charge, charges));
             }
         }
         decision.sort_windows_by(charges);
