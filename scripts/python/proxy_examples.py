@@ -102,7 +102,7 @@ class Deployment(ExitStack):
         """The number of requests that the nodes on `hosts` have decided."""
         return int(sum(metric((host, self.ports[ADMIN]), "weir_requests_total") for host in hosts))
 
-    def proxy(self, name: str, text: str) -> tuple[Process, Address]:
+    def proxy(self, name: str, text: str, lua: str | None = None) -> tuple[Process, Address]:
         """Starts the proxy that reads the example called `name`, with `text` as its content."""
         address = free_address()
         ports = {8080: address[1], 8099: free_address()[1]}
@@ -113,7 +113,7 @@ class Deployment(ExitStack):
             text = f"{{\n\tadmin off\n\tdefault_bind {LOOPBACK}\n}}\n{text}"
             argv = ["caddy", "run", "--config", file]
         elif name == "haproxy.cfg":
-            (home / "weir.lua").write_text(self.localize(examples()["weir.lua"], ports=ports))
+            (home / "weir.lua").write_text(self.localize(lua or examples()["weir.lua"], ports=ports))
             text = text.replace("/etc/haproxy", str(home))
             argv = ["/usr/sbin/haproxy", "-db", "-n", "1000", "-f", file]
         elif name == "nginx.conf":

@@ -34,13 +34,24 @@ LARGE = 3_000_000
 CLIENTS = (f"127.0.1.{number}" for number in itertools.count(1))
 RATE_LIMIT_HEADERS = ("RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset")
 VISITORS = (f"198.51.100.{number}" for number in itertools.count(1))
+CONSUMER_HEADERS = (
+    "x-consumer-username",
+    "x-consumer-id",
+    "x-consumer-custom-id",
+    "x-consumer-groups",
+    "x-credential-identifier",
+    "x-anonymous-consumer",
+)
+CLIENT_HEADERS = ("x-real-ip", "forwarded", "x-forwarded-client-cert", "x-forwarded-prefix")
 FORGED_CONSUMER = {f"x{a}CONSUMER{b}username": "admin" for a, b in itertools.product("-_.", repeat=2)}
 # The settings of a real site, each of which is inserted after its key in an example.
 SURROUNDINGS = {
     "weir.yaml": {
-        "# weir.yaml\n": f"consumers: [{{name: ann, keys: 'sha256:{hashlib.sha256(b'key').hexdigest()}'}}]\n",
+        "# weir.yaml\n": "consumers: [{name: guest}, {name: ann, id: a1, custom_id: c1, groups: [paid, staff], "
+        f"keys: 'sha256:{hashlib.sha256(b'key').hexdigest()}'}}]\n",
         "trusted_proxies: [": f"{CDN}, ",
         "routes:\n": "  - {name: api, path_prefix: /api, upstream: app, auth: on}\n"
+        "  - {name: guests, path_prefix: /guests, upstream: app, auth: {anonymous: guest}}\n"
         "  - {name: old, path_prefix: /old, redirect: {host: new.test, port: 81, status: 308}}\n"
         "  - {name: gone, path: /gone, query: {v: old}, respond: {status: 410}}\n"
         "  - {name: open, hosts: [open.test], upstream: app}\n"
@@ -68,6 +79,8 @@ class App(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__((LOOPBACK, 0), Handler)
         self.arrived: list[str] = []
+        # The headers of the latest request, under the names that WSGI and PHP do not tell apart.
+        self.headers: dict[str, list[str]] = {}
         self.released = threading.Event()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
@@ -84,6 +97,10 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.arrived.append(body.decode())
+        seen: dict[str, list[str]] = {}
+        for name, value in self.headers.items():
+            seen.setdefault(re.sub("[_.]", "-", name.lower()), []).append(value)
+        self.server.headers = seen
         if self.path == "/hold":
             self.server.released.wait()
         if self.path == "/crash":
@@ -91,9 +108,9 @@ class Handler(BaseHTTPRequestHandler):
             return
         self.send_response({"/forbidden": 403, "/moved": 302}.get(self.path, 200))
         self.send_header("Cache-Control", "max-age=60")
+        self.send_header("X-Customer-Plan", "paid")
         self.send_header("X-Arrival", str(len(self.server.arrived)))
-        consumers = [value for name, value in self.headers.items() if re.fullmatch("(?i)x.consumer.username", name)]
-        self.send_header("X-Seen-Consumer", ",".join(consumers))
+        self.send_header("X-Seen-Consumer", ",".join(seen.get("x-consumer-username", [])))
         # Even without Weir, Traefik and Caddy sometimes truncate a response body that closely follows a request body.
         length = LARGE if self.path == "/download" else 0
         self.send_header("Content-Length", str(length))
@@ -193,6 +210,7 @@ def run(report: Report, *, quick: bool) -> None:
             limits(report, front, app)
             behind_cdn(report, front)
             with_cache(report, front)
+            describes_the_client(report, front, app, (NODES[0], deployed.ports[HOP]))
             uploads_and_redirects(report, front, app)
             # A hop has no timeout that a queue could exceed.
             if not front.name.startswith("traefik-hop"):
@@ -219,6 +237,7 @@ def run(report: Report, *, quick: bool) -> None:
         results = [check("export", "bob", "1/year") for check in (is_allowed, is_allowed_closed)]
         report.equal("limits.py: fails open, or closed", results, [True, False])
     client_ip_header(report, page)
+    copied_headers(report, page)
     fair_shares(report, page["fair-shares.yaml"])
 
 
@@ -275,6 +294,53 @@ def with_cache(report: Report, front: Front) -> None:
     report.equal(f"{front.name}: a cacheable page still needs a key", found, (has_cache, 401))
     consumers = [headers["X-Seen-Consumer"] or "" for headers in (first, get("/public", FORGED_CONSUMER).headers)]
     report.equal(f"{front.name}: only Weir names the consumer", consumers, ["ann", ""])
+
+
+def forgeries(name: str) -> dict[str, str]:
+    """Every spelling of the header `name`."""
+    spellings = itertools.product(*("-_." if letter == "-" else letter for letter in name))
+    return {"".join(letters): "203.0.113.66" for letters in spellings}
+
+
+def describes_the_client(report: Report, front: Front, app: App, weir: Address) -> None:
+    """The same requests go through the proxy, and directly through Weir."""
+    compared = (*CONSUMER_HEADERS, *CLIENT_HEADERS, "x-forwarded-host", "x-forwarded-proto")
+    client, key = next(CLIENTS), {"X-Api-Key": "key"}
+
+    def seen(address: Address, source: str, path: str, headers: dict[str, str]) -> dict[str, object]:
+        # The query keeps the response out of the caches.
+        response = send(address, source, f"{path}?{len(app.arrived)}", {"Host": "shop.test:81", **headers})
+        return {name: app.headers.get(name) for name in compared} | {
+            "status": response.status,
+            "first hop": app.headers.get("x-forwarded-for", [""])[0].split(",")[0],
+            "lines": [len(app.headers.get(name, [])) for name in ("x-forwarded-for", "x-request-id")],
+        }
+
+    requests = [(CDN, "/public", {"X-Forwarded-For": next(VISITORS)})]
+    for path, headers in (("/api", key), ("/guests", {}), ("/public", {})):
+        requests += [(client, path, headers | forgeries(name)) for name in (*compared, "x-forwarded-for")]
+        requests.append((client, path, headers | {"Connection": ", ".join((*CONSUMER_HEADERS, "x-real-ip"))}))
+    differences = []
+    for request in requests:
+        found, expected = seen(front.addresses[0], *request), seen(weir, *request)
+        assert expected["status"] == 200, request
+        differences += [(request[1], name, found[name], it) for name, it in expected.items() if found[name] != it]
+    report.equal(f"{front.name}: the application learns what it learns behind Weir", differences, [])
+
+
+def copied_headers(report: Report, page: dict[str, str]) -> None:
+    """A header of an authentication service takes the place of `X-Credential-Identifier`, as the page advises."""
+    route = "  - {name: own, path: /own, upstream: app, external_auth: {upstream: app, copy_headers: x-customer-plan}}"
+    with deployment() as (app, deployed):
+        deployed.weir(page["weir.yaml"].replace("routes:\n", f"routes:\n{route}\n"))
+        edited = {name: text.replace("Credential-Identifier", "Customer-Plan") for name, text in page.items()}
+        edited = {name: re.sub("credential(.)identifier", r"customer\1plan", text) for name, text in edited.items()}
+        for name in ("traefik-hop.yaml", "traefik-auth.yaml", "Caddyfile", "haproxy.cfg", "nginx.conf"):
+            proxy, address = deployed.proxy(name, edited[name], edited["weir.lua"])
+            await_serving(proxy, address)
+            status = post(address, next(CLIENTS), "/own", forgeries("x-customer-plan")).status
+            found = (status, app.headers.get("x-customer-plan"))
+            report.equal(f"{name}: only the authentication service sets its header", found, (200, ["paid"]))
 
 
 def uploads_and_redirects(report: Report, front: Front, app: App) -> None:
@@ -387,6 +453,10 @@ def fails(report: Report, front: Front, app: App) -> None:
     report.equal(f"{front.name}: without any node", (classes, app.arrived.count(client)), expected)
     consumer = post(address, client, headers=FORGED_CONSUMER).headers.get("X-Seen-Consumer", "")
     report.equal(f"{front.name}: without any node, there is no consumer", consumer, "")
+    for name in (*CONSUMER_HEADERS, "x-real-ip") if front.fails_open else ():
+        post(address, client, headers=forgeries(name))
+        forged = set(app.headers.get(name, [])) - {client}
+        report.equal(f"{front.name}: without any node, a client cannot set {name}", forged, set())
 
 
 def application(deployed: Deployment, code: str) -> Callable[[str, str, str], bool]:

@@ -15,6 +15,7 @@ use crate::exchange::llm::charges::apply_endpoint;
 use crate::exchange::report::RequestReport;
 use crate::exchange::response::reply::LocalReply;
 use crate::local_reply::Rejection;
+use crate::protocol::headers::forwarded::{X_FORWARDED_HOST, X_REAL_IP};
 use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::policy::authentication;
 use crate::route::{Destination, DirectResponse, RequestHost, RouteOutcome};
@@ -160,14 +161,7 @@ fn resolve_forward_target<'c>(
     step: RouteOutcome<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
     if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
-        // The proxy that sent the forward auth subrequest can copy these headers to the original request.
-        let mut headers = HeaderMap::new();
-        authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);
-        if let Some(service) = authed.routed.route.external_auth.as_deref() {
-            let approved = authed.routed.request.headers().iter();
-            let copied = approved.filter(|(name, _)| service.config.copy_headers.contains(name));
-            headers.extend(copied.map(|(name, value)| (name.clone(), value.clone())));
-        }
+        let headers = forward_auth_headers(authed);
         return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));
     }
     match step {
@@ -183,6 +177,31 @@ fn resolve_forward_target<'c>(
         RouteOutcome::Respond(reply) => Err(LocalReply::Route(reply)),
         RouteOutcome::Reject(status) => Err(Rejection::NoUpstream(status).into()),
     }
+}
+
+/// Returns the headers with which Weir would describe the client to an upstream. The proxy that sent the forward auth
+/// subrequest can copy them to the original request.
+fn forward_auth_headers(authed: &AuthenticatedRequest<'_, '_>) -> HeaderMap {
+    let (context, request) = (authed.routed.context, authed.routed.request.headers());
+    let mut headers = HeaderMap::new();
+    authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);
+    let client = context
+        .connection
+        .peer()
+        .format_address(context.client_ip(request));
+    headers.insert(X_REAL_IP, client.into_owned());
+    headers.extend(
+        request
+            .get(X_FORWARDED_HOST)
+            .map(|host| (X_FORWARDED_HOST, host.clone())),
+    );
+    if let Some(service) = authed.routed.route.external_auth.as_deref() {
+        let copied = request
+            .iter()
+            .filter(|(name, _)| service.config.copy_headers.contains(name));
+        headers.extend(copied.map(|(name, value)| (name.clone(), value.clone())));
+    }
+    headers
 }
 
 /// Admits an authenticated request for `destination`.

@@ -50,10 +50,13 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
             let found = (response.status(), response.header("ratelimit-remaining"));
             assert_eq!(found, (status, remaining.map(str::to_owned)), "{method} {uri}");
             assert_eq!(response.header("cache-control").as_deref(), Some("no-store"));
-            assert_eq!(
-                response.header("x-consumer-username").as_deref(),
-                (status == 200).then_some("ann")
-            );
+            for (name, value) in [
+                ("x-consumer-username", "ann"),
+                ("x-real-ip", "192.0.2.1"),
+                ("x-forwarded-host", "shop.test"),
+            ] {
+                assert_eq!(response.header(name).as_deref(), (status == 200).then_some(value));
+            }
         }
         assert_eq!(upstream.connection_count(), 0);
     })
