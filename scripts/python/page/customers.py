@@ -8,6 +8,7 @@ import json
 from collections import Counter
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from playwright.sync_api import Browser, Page, Route
 
@@ -45,6 +46,7 @@ def check(report: Report, browser: Browser) -> None:
         _failed_download(report, page)
         page.close()
     _budgets(report, browser)
+    _altered_names(report, browser)
 
 
 def _export(node: Node) -> str:
@@ -171,3 +173,20 @@ def _budgets(report: Report, browser: Browser) -> None:
         page.locator("#client-windows").get_by_text("$0.0521 of $25 per month").wait_for()
         report.equal("budgets cause no browser errors", complaints, [])
         page.close()
+
+
+def _altered_names(report: Report, browser: Browser) -> None:
+    """The page shows these names cut, escaped or without their spaces, and has not seen the requests itself."""
+    names = ["long" * 200, "tab\tbed", " spaced", " "]
+    rule = {"name": "search", "by": "query:user", "windows": "1/day", "ban": {"after": "1/day", "for": "1h"}}
+    with cluster(sections={"rules": [rule]}) as nodes:
+        for name in [*names, *names, "spaced"]:
+            ask(nodes[1].listen, f"/?user={quote(name)}")
+        for row in range(len(names)):
+            page = opened(browser, nodes[0], [], "clients", viewport=WIDE)
+            page.locator("#bans button.name").nth(len(names) - 1).wait_for(state="attached")
+            page.locator("#bans button.name").nth(row).dispatch_event("click")
+            page.locator("#client-result").wait_for()
+            bans = page.locator("#client-windows").get_by_role("button", name="Lift the ban").count()
+            report.equal(f"a click on banned client {row + 1} finds its ban", bans, 1)
+            page.close()

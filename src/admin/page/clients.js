@@ -6,6 +6,8 @@ const COUNTERS_STEP = 10;
 const OVERRIDES_MAX = 1000;
 let counterCount = COUNTERS_STEP;
 let lookedUp = "";
+// The row whose name was clicked last.
+let clicked = {};
 let denialsQuery = { search: "", at: -Infinity };
 
 const rowId = (table, label, { key, rule, period }) => `${table}:${label}:${key}:${rule}:${period}`;
@@ -18,7 +20,8 @@ function clientButton(table, limit) {
   if (!limit.name && !limit.key) return clientName(limit);
   return button(rowId(table, "name", limit), clientName(limit), ({ target }) => {
     if (hasSelection(target)) return;
-    byId("client").value = limit.name ?? `key:${limit.key}`;
+    clicked = limit;
+    byId("client").value = limit.name?.trim() || `key:${limit.key}`;
     location.hash = "clients";
     scrollTo(0, 0);
     byId("client-form").requestSubmit();
@@ -98,17 +101,19 @@ function showCounters() {
   byId("counters-more").hidden = limits.length === ranking.limits.length;
 }
 
+const withWarnings = (text, { warnings = [] }) => prose([text, ...warnings.map((it) => `Warning: ${it}.`)].join(" ").trim());
+
 function showBans(view) {
-  byId("bans-section").hidden = !view.total;
+  byId("bans-section").hidden = !view.total && !view.warnings?.length;
   fill("bans", view.bans.map((ban) => [clientButton("bans", ban), ruleLabel(ban.rule, ban.shadow), until(ban.until), actions("bans", ban, ["Lift"])]));
-  show("bans-shown", showing(view.bans.length, view.total));
+  show("bans-shown", withWarnings(showing(view.bans.length, view.total), view));
 }
 
 function showOverrides(view) {
-  byId("overrides-section").hidden = !view.total;
+  byId("overrides-section").hidden = !view.total && !view.warnings?.length;
   fillFiltered("overrides", view.overrides, (it) => [clientButton("overrides", it), ruleLabel(it.rule), ownLimit(it), actions("overrides", it, ["Remove"])]);
-  show("overrides-omitted", view.overrides.length === view.total
-    ? "" : `Only the newest ${number(view.overrides.length)} of ${number(view.total)} limits are listed. Look up a client to see its limits.`);
+  show("overrides-omitted", withWarnings(view.overrides.length === view.total
+    ? "" : `Only the newest ${number(view.overrides.length)} of ${number(view.total)} limits are listed. Look up a client to see its limits.`, view));
 }
 
 // Reads the denials of the client `search`, or else of the request with that ID.
@@ -151,9 +156,19 @@ function showClient(view) {
   show("client-notes", prose([...last ? [`Rule "${last.rule}" last denied it ${ago(last.last)}.`] : [], ...view.notes].join(" ")));
 }
 
+// A name also finds the client's other rules. If it was cut, escaped or trimmed, only the key of its row finds the client.
+async function readClient(name) {
+  const read = (text) => ask(`/v1/clients?${new URLSearchParams({ name: text })}`);
+  const [key, view] = [clicked.name?.trim() === name && clicked.key, await read(name)];
+  const hasKey = ({ windows, overrides }) => [...windows, ...overrides].some((it) => it.key === key);
+  if (!key || hasKey(view)) return view;
+  const ofKey = await read(`key:${key}`);
+  return hasKey(ofKey) ? ofKey : view;
+}
+
 async function lookUp() {
   const name = lookedUp;
-  const view = name && await ask(`/v1/clients?${new URLSearchParams({ name })}`).catch((error) => (
+  const view = name && await readClient(name).catch((error) => (
     { verdict: { text: `The lookup failed: ${error.message}` }, windows: [], overrides: [], notes: [] }));
   if (name !== lookedUp) return;
   byId("client-result").hidden = !view;
@@ -172,6 +187,7 @@ onSubmit("client-form", () => {
   lookedUp = byId("client").value.trim();
   lookUp();
 });
+byId("client").oninput = () => { clicked = {}; };
 onSubmit("denials-form", () => readDenials(byId("denials-search").value.trim()));
 byId("counters-more").onclick = () => {
   counterCount += COUNTERS_STEP;
