@@ -6,6 +6,7 @@
 //! - `record`, `table`, `store`: the records and their merge functions, a table with a change log, and a node's tables.
 //! - `rule_settings`, `overridden_rules`: the settings of each rule, and the rules that have overrides.
 //! - `operations`: [`Clients`], which reads and writes records in terms of the active rules.
+//! - `former_keys`: the records of clients whose key has changed between releases.
 //! - `named_limits`: the periods and names of the limits that callers supply.
 //! - `sync`: sends the change log to peers.
 //! - `key_names`, `denied_keys`, `demand`: the clients that this node saw and denied, and the busiest ones.
@@ -16,6 +17,7 @@
 mod counter_query;
 mod demand;
 pub(crate) mod denied_keys;
+mod former_keys;
 pub(crate) mod key_names;
 mod meter;
 mod named_limits;
@@ -33,6 +35,7 @@ mod usage_recording;
 
 pub use self::counter_query::{CounterQuery, PeerCounter};
 pub use self::denied_keys::{DeniedKey, DeniedKeys};
+pub use self::former_keys::{FormerRecord, KeyChange};
 pub use self::key_names::KeyNames;
 pub use self::meter::RequestTally;
 pub(crate) use self::meter::UsageMeter;

@@ -142,7 +142,15 @@ impl<'c> RateLimitState<'c> {
         let shared = context.shared();
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
-        let charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
+        let mut charges = charges.map_err(|denial| self.reject(context, subject, denial))?;
+        if subject.body_fields.is_some() {
+            plan.apply_former_keys(
+                &mut charges,
+                subject,
+                (shared.limiter().clients(), shared.hasher()),
+                wall_clock(),
+            );
+        }
         for rule in shadowed {
             self.shadow_denying_rules.push(rule);
             let details = context.details(subject.caller.as_ref());

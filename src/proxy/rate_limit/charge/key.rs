@@ -98,6 +98,12 @@ impl KeyExtractor {
         }
     }
 
+    /// Makes a request that lacks a value have no key, instead of that of its IP address.
+    pub(super) fn without_fallback(mut self) -> Self {
+        self.on_missing = MissingKeyPolicy::Deny;
+        self
+    }
+
     pub(super) fn counts_by_path(&self) -> bool {
         self.counts_by_path
     }

@@ -10,11 +10,13 @@
 //! - `selector`: the clients that a rule includes, exempts or denies.
 //! - `conditions`: the `matches` of a rule.
 //! - `key`, `captures`: extract the key.
+//! - `former_keys`: the keys under which an earlier release stored bans and client limits.
 //! - `login`, `quota`: the variants for failed logins and the quota route.
 
 mod body;
 mod captures;
 mod conditions;
+mod former_keys;
 mod key;
 pub(crate) mod login;
 pub(crate) mod plan;

@@ -184,7 +184,20 @@ impl<'c> RuleIndex<'c> {
             } else {
                 Folding::Text
             };
-            let field_access = (FieldUse::of(*rule_index, rule), folding);
+            let extractor = |field_access| {
+                KeyExtractor::new(
+                    rule,
+                    field_access,
+                    self.ip_prefixes,
+                    &self.consumer_group_names,
+                    keys,
+                    hasher,
+                )
+            };
+            let optional = FieldUse::Count {
+                enforcing_rule: None,
+                is_billed: false,
+            };
             let position = self.positions[&rule.name];
             exclusion_sets[set].push(PlannedRule {
                 position,
@@ -194,14 +207,9 @@ impl<'c> RuleIndex<'c> {
                 rule_index: *rule_index,
                 hits: route_cost.unwrap_or(rule.hits),
                 has_route_cost: route_cost.is_some(),
-                key: KeyExtractor::new(
-                    rule,
-                    field_access,
-                    self.ip_prefixes,
-                    &self.consumer_group_names,
-                    keys,
-                    hasher,
-                ),
+                key: extractor((FieldUse::of(*rule_index, rule), folding)),
+                former_key: (folding == Folding::Account)
+                    .then(|| Box::new(extractor((optional, Folding::Text)).without_fallback())),
                 selectors: selectors.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: rule.counts_failed_logins(&self.config.limits.rules),
@@ -244,6 +252,8 @@ pub(super) struct PlannedRule {
     /// Whether `hits` is a cost specific to this route.
     has_route_cost: bool,
     pub(super) key: KeyExtractor,
+    /// The key of version 0.6.0, if it can differ.
+    pub(super) former_key: Option<Box<KeyExtractor>>,
     selectors: Option<Arc<RuleSelectors>>,
     /// Whether the rule is in shadow mode, and never rejects a request.
     is_shadow: bool,
@@ -491,21 +501,29 @@ impl ChargePlan {
                 continue;
             }
             let mut is_found = false;
-            let mut search = || {
+            self.for_each_reading(subject, |plan, subject| {
                 let mut visit = |identity: &Identity<'_>| visit(charge, identity);
-                is_found = is_found
-                    || match &self.readings {
-                        Some(readings) => readings.all.iter().any(|it| {
-                            it.plan
-                                .visit_identity(charge, &it.subject(subject), hasher, &mut visit)
-                        }),
-                        None => self.visit_identity(charge, subject, hasher, &mut visit),
-                    };
-            };
-            match subject.body_fields {
-                Some(fields) => fields.for_each_combination(search),
-                None => search(),
-            }
+                is_found = is_found || plan.visit_identity(charge, subject, hasher, &mut visit);
+            });
+        }
+    }
+
+    /// Calls `visit` with the plan and the request of each reading, for each combination of the body fields that it reads.
+    pub(super) fn for_each_reading(
+        &self,
+        subject: &RequestAttrs<'_>,
+        mut visit: impl FnMut(&Self, &RequestAttrs<'_>),
+    ) {
+        let mut visit_paths = || match &self.readings {
+            Some(readings) => readings
+                .all
+                .iter()
+                .for_each(|it| visit(&it.plan, &it.subject(subject))),
+            None => visit(self, subject),
+        };
+        match subject.body_fields {
+            Some(fields) => fields.for_each_combination(visit_paths),
+            None => visit_paths(),
         }
     }
 
@@ -517,12 +535,14 @@ impl ChargePlan {
         hasher: &IdentityHasher,
         visit: &mut impl FnMut(&Identity<'_>),
     ) -> bool {
-        let found = self.rule(charge.rule).map(|planned| {
-            planned.key.with_identity(subject, |identity| {
+        let planned = self.rule(charge.rule).into_iter();
+        let mut keys = planned.flat_map(|it| std::iter::once(&it.key).chain(it.former_key.as_deref()));
+        keys.any(|key| {
+            let found = key.with_identity(subject, |identity| {
                 (hasher.hash(identity) == charge.key).then(|| visit(identity))
-            })
-        });
-        found == Some(Ok(Some(())))
+            });
+            found == Ok(Some(()))
+        })
     }
 }
 
