@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use weir_core::clients::{PeerReply, SurveyQuery};
+use weir_core::clients::{FormerRecord, Override, OverrideKind, PeerReply, SurveyQuery};
 use weir_core::decide::Limiter;
 use weir_core::gossip::AuditReport;
 use weir_core::readings::{RowCounts, UsageGap};
@@ -181,6 +181,15 @@ pub trait ClientAdmin: Send + Sync {
     /// # Errors
     /// The client matches no key, or several.
     fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
+    /// Like [`ClientAdmin::resolve_key`], but returns a former key while the client's requests count under it.
+    ///
+    /// # Errors
+    /// The client matches no key, or several.
+    fn resolve_counted_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
+    /// Returns the keys that an earlier release had in place of `key`, as far as `name` and the stored names tell.
+    fn former_keys(&self, rule: &Rule, key: KeyHash, name: Option<&str>) -> Vec<KeyHash>;
+    /// Returns the unexpired records of `rule` that are known to have such a key, each with its effect.
+    fn former_records(&self, rule: &Rule, kind: OverrideKind) -> Vec<(Override, FormerRecord)>;
     /// Returns the key under which the limit that callers call `name` counts their `key`.
     fn named_limit_key(&self, name: &str, key: &str) -> KeyHash;
     /// Returns the ways in which `key`, resolved from `name`, may not be the client that an operator means.

@@ -244,6 +244,7 @@ impl Gateway {
         observed.record_meter_ids();
         let snapshots = SnapshotTask::start(&observed);
         let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&observed).migrate_client_records());
         tasks.spawn(Arc::clone(&observed).maintain_history());
         tasks.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
         tasks

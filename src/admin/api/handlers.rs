@@ -217,11 +217,12 @@ impl Api {
 
     pub(super) async fn list_client_overrides(&self, call: EndpointCall) -> ApiResult {
         let max_rows = parse_row_limit_query(&call.query, OVERRIDES_MAX)?;
-        let list = move |limiter: &Limiter, now| client_overrides::list_overrides(limiter, now, max_rows);
+        let node = Arc::clone(&self.node);
+        let list = move |_: &Limiter, now| client_overrides::list_overrides(&*node, now, max_rows);
         let (mut view, keys) = self.counter_scanner.run(&self.node, list).await;
         let mut survey = Survey::default();
         survey.find_client_names(&self.node, keys.clone()).await;
-        for (it, (_, key)) in view.overrides.iter_mut().zip(keys) {
+        for (it, (_, key)) in view.result.overrides.iter_mut().zip(keys) {
             it.name = it.name.take().or_else(|| survey.name(self.node.limiter(), key));
         }
         Ok(ok(&view))

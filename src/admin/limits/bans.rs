@@ -3,16 +3,34 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use weir_core::clients::OverrideKind;
 use weir_core::decide::Ban;
 
 use super::counter_rows::CounterTableScanner;
 use super::peer_state::Survey;
+use super::replaced_records::ReplacedRecords;
 use crate::Node;
-use crate::views::{BanView, BansView, rfc3339};
+use crate::views::{BanView, BansView, WithWarnings, rfc3339};
 
 /// Returns up to `max_rows` active bans, latest expiry first. Scans the counter table.
-pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &CounterTableScanner, max_rows: usize) -> BansView {
-    let mut bans = scanner.run(node, |limiter, now| limiter.bans(now)).await;
+pub(crate) async fn list(
+    node: &Arc<dyn Node>,
+    scanner: &CounterTableScanner,
+    max_rows: usize,
+) -> WithWarnings<BansView> {
+    let task_node = Arc::clone(node);
+    let scan = scanner.run(node, move |limiter, now| {
+        let (mut bans, replaced) = (
+            limiter.bans(now),
+            ReplacedRecords::find(&*task_node, OverrideKind::Ban, max_rows),
+        );
+        bans.retain(|ban| {
+            !replaced.keys.contains(&(ban.rule, ban.key))
+                || limiter.banned_until(ban.rule, ban.key, now).is_some()
+        });
+        (bans, replaced.warnings)
+    });
+    let (mut bans, warnings) = scan.await;
     let total = bans.len() as u64;
     bans.sort_by_key(|ban| Reverse(ban.until));
     bans.truncate(max_rows);
@@ -30,8 +48,9 @@ pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &CounterTableScanner, ma
             shadow: rule.options.shadow,
         })
     };
-    BansView {
+    let result = BansView {
         total,
         bans: bans.iter().filter_map(view).collect(),
-    }
+    };
+    WithWarnings { result, warnings }
 }

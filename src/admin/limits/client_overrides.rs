@@ -13,6 +13,7 @@ use weir_core::{
 
 use super::family::RuleFamily;
 use super::peer_counters::unreached_warning;
+use super::replaced_records::ReplacedRecords;
 use crate::node::{ClientAdmin, require_client_admin};
 use crate::views::{
     OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, WithWarnings, rfc3339,
@@ -72,7 +73,12 @@ pub(crate) async fn apply_client_change(
     };
     let key = admin.resolve_key(rule, &target)?;
     let client = ClientId::new(family_id(rule), key);
-    let previous = clients.get(kind, client, now);
+    let former_keys = admin.former_keys(rule, key, request.client.as_deref());
+    let former = former_keys
+        .into_iter()
+        .map(|key| ClientId::new(family_id(rule), key));
+    let former = Vec::from_iter(former.filter_map(|client| clients.get(kind, client, now)));
+    let previous = clients.get(kind, client, now).or(former.first().cloned());
     let mut members = family.members.iter();
     let is_counted = members.any(|(index, _)| clients.has_usage(*index, key, now));
     let mut warnings = Vec::new();
@@ -117,6 +123,9 @@ pub(crate) async fn apply_client_change(
     let stored = name.clone().filter(|_| !change.is_removal());
     let written = clients.set_override(kind, (client, stored.unwrap_or_default()), limits, until, now);
     let written = written.map_err(|error| AdminError::Conflict(error.to_string()))?;
+    for record in former {
+        clients.update_former_record(kind, record, &written, now);
+    }
     let (old, new) = (describe(previous.as_ref(), now), describe(Some(&written), now));
     let caller = caller.map(|address| address.to_string());
     match kind {
@@ -309,16 +318,21 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
 /// Returns up to `max_rows` of the newest per-client limit overrides under the active rules. Also returns the rule index and
 /// client key of each override.
 pub(crate) fn list_overrides(
-    limiter: &Limiter,
+    node: &dyn Node,
     now: UnixMillis,
     max_rows: usize,
-) -> (OverridesView, Vec<(usize, KeyHash)>) {
+) -> (WithWarnings<OverridesView>, Vec<(usize, KeyHash)>) {
+    let (limiter, replaced) = (
+        node.limiter(),
+        ReplacedRecords::find(node, OverrideKind::Limits, max_rows),
+    );
     let (rules, mut all) = (limiter.rules(), Vec::new());
     let owners = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
     let owners = owners.map(|(index, rule)| (family_id(rule), (index, rule)));
     let owners: HashMap<_, _> = owners.collect();
     limiter.clients().for_each(OverrideKind::Limits, now, |record| {
         let owner = owners.get(&record.client.rule_family());
+        let owner = owner.filter(|(index, _)| !replaced.keys.contains(&(*index, record.client.key())));
         all.extend(owner.map(|owner| (*owner, record.clone())));
     });
     let total = all.len() as u64;
@@ -328,5 +342,6 @@ pub(crate) fn list_overrides(
     let entries =
         all.map(|((index, rule), record)| (view(limiter, rule, record), (*index, record.client.key())));
     let (overrides, keys) = entries.unzip();
-    (OverridesView { total, overrides }, keys)
+    let (result, warnings) = (OverridesView { total, overrides }, replaced.warnings);
+    (WithWarnings { result, warnings }, keys)
 }

@@ -7,6 +7,7 @@
 //! - `peer_state`: collects denials, names and requests in flight from the peers.
 //! - `peer_counters`: collects small counts and callers' limits from the peers.
 //! - `occupancy`: the usage of buckets, concurrency limits and queues.
+//! - `replaced_records`: the bans and client limits under former keys that no longer apply.
 //! - `actions`: the changes for a single client that each rule accepts.
 //!
 //! The endpoints:
@@ -28,6 +29,7 @@ pub(crate) mod peer_counters;
 pub(crate) mod peer_state;
 pub(crate) mod preview;
 pub(crate) mod ranking;
+mod replaced_records;
 pub(crate) mod reset;
 pub(crate) mod usage_report;
 pub(crate) mod usage_rows;

@@ -23,7 +23,7 @@ pub(crate) async fn reset(
     };
     let rules = node.limiter().rules();
     let rule = rules.iter().map(|(_, it)| it).find(|it| it.name == name);
-    let key = rule.and_then(|rule| admin.resolve_key(rule, client).ok());
+    let key = rule.and_then(|rule| admin.resolve_counted_key(rule, client).ok());
     let mut warnings = match (rule, key, &client.client) {
         (Some(rule), Some(key), Some(client)) => {
             admin.check_name(rule, client, key).map_err(AdminError::Invalid)?

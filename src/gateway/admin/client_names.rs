@@ -19,6 +19,23 @@ pub(crate) fn for_each_identity(
     rule: &Rule,
     name: &str,
     order: PartOrder,
+    visit: impl FnMut(&Identity<'_>),
+) {
+    for_each_folded_identity(config, rule, name, (order, folding_of(config, rule)), visit);
+}
+
+/// Returns the folding of the body fields in the keys of `rule`.
+pub(super) fn folding_of(config: &Config, rule: &Rule) -> Folding {
+    let definition = config.rule(&rule.name);
+    definition.map_or(Folding::Text, |it| Folding::of_keys(it, &config.limits.rules))
+}
+
+/// Like [`for_each_identity`], with any `folding`.
+pub(super) fn for_each_folded_identity(
+    config: &Config,
+    rule: &Rule,
+    name: &str,
+    (order, folding): (PartOrder, Folding),
     mut visit: impl FnMut(&Identity<'_>),
 ) {
     if rule.count_by == CountBy::Descriptor {
@@ -40,14 +57,11 @@ pub(crate) fn for_each_identity(
         .unwrap_or(&rule.count_by)
         .split_name(name, order)
         .unwrap_or_default();
-    let folding = config
-        .rule(&rule.name)
-        .map(|it| Folding::of_keys(it, &config.limits.rules));
     let texts: Vec<_> = parts
         .iter()
         .zip(texts)
         .map(|(part, text)| match part {
-            KeyPart::Body(_) => folding.unwrap_or_default().fold(text).ok().map(Into::into),
+            KeyPart::Body(_) => folding.fold(text).ok().map(Into::into),
             _ => config.normalize_key_value(part, text),
         })
         .collect();

@@ -8,8 +8,8 @@ use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, U
 use weir_admin::{AdminError, ClientAdmin, Node as _, ReportCompleteness, TierSelection};
 use weir_cluster::SurveyReply;
 use weir_core::clients::{
-    ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, is_request_rule, named_limit_entries,
-    parent_rule_name, tier_id,
+    ClientId, FormerRecord, Override, OverrideKind, PeerReply, SurveyQuery, family_id, is_request_rule,
+    named_limit_entries, parent_rule_name, tier_id,
 };
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
@@ -29,18 +29,24 @@ const FLUSH_TO_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
 #[async_trait]
 impl ClientAdmin for NodeParts {
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
-        let mut keys = self.keys_in_order(rule, name, self.part_order(rule, name));
-        // A lookup tries every rule. `name` may be a credential of another rule, which has the same key.
-        self.record_name(rule, name, |key| self.is_known_client(rule, key));
-        // Reports print an unnamed client as `key:HASH`. The literal keys stay, because a client can also have such a name.
-        if let Some(key) = name.strip_prefix("key:").and_then(|hash| parse_key(hash).ok()) {
-            keys.insert(0, key);
-        }
-        if is_request_rule(&rule.name) {
-            let names = self.limiter.clients().limit_names();
-            keys.extend(names.iter().map(|limit| self.named_limit_key(limit, name)));
-        }
-        keys
+        let keys = self.current_keys(rule, name).into_iter();
+        keys.map(|key| self.find_counted_key(rule, key, name)).collect()
+    }
+
+    fn former_keys(&self, rule: &Rule, key: KeyHash, name: Option<&str>) -> Vec<KeyHash> {
+        self.find_former_keys(rule, key, name)
+    }
+
+    fn former_records(&self, rule: &Rule, kind: OverrideKind) -> Vec<(Override, FormerRecord)> {
+        self.list_former_records(rule, kind)
+    }
+
+    fn resolve_counted_key(&self, rule: &Rule, request: &ResetRequest) -> Result<KeyHash, AdminError> {
+        let key = self.resolve_key(rule, request)?;
+        Ok(request
+            .client
+            .as_ref()
+            .map_or(key, |name| self.find_counted_key(rule, key, name)))
     }
 
     fn consumer_group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
@@ -166,8 +172,23 @@ impl ClientAdmin for NodeParts {
 }
 
 impl NodeParts {
+    fn current_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
+        let mut keys = self.keys_in_order(rule, name, self.part_order(rule, name));
+        // A lookup tries every rule. `name` may be a credential of another rule, which has the same key.
+        self.record_name(rule, name, |key| self.is_known_client(rule, key));
+        // Reports print an unnamed client as `key:HASH`. The literal keys stay, because a client can also have such a name.
+        if let Some(key) = name.strip_prefix("key:").and_then(|hash| parse_key(hash).ok()) {
+            keys.insert(0, key);
+        }
+        if is_request_rule(&rule.name) {
+            let names = self.limiter.clients().limit_names();
+            keys.extend(names.iter().map(|limit| self.named_limit_key(limit, name)));
+        }
+        keys
+    }
+
     /// Returns `rule` and, unless it is a tier, its tiers, each with its rule index.
-    fn rule_and_its_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
+    pub(super) fn rule_and_its_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
         let rules = self.limiter.rules();
         let is_member = |it: &Rule| it.name == rule.name || parent_rule_name(it) == rule.name;
         let members = rules.iter().filter(|(_, it)| is_member(it));
@@ -234,9 +255,13 @@ impl NodeParts {
 
     fn key_for_client_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
         let is_known = |key: &KeyHash| self.is_known_client(rule, *key);
-        let derived = self.candidate_keys(rule, name);
+        let derived = self.current_keys(rule, name);
         let mut known: Vec<_> = derived.iter().copied().filter(is_known).collect();
-        if known.is_empty() {
+        if known.is_empty()
+            && derived
+                .iter()
+                .all(|key| self.find_counted_key(rule, *key, name) == *key)
+        {
             // `weir limits top` shows long names truncated.
             let named = self.limiter.names().keys(name);
             known = named.into_iter().filter(is_known).collect();
@@ -343,7 +368,7 @@ impl NodeParts {
             );
             return Err(AdminError::Conflict(problem));
         }
-        let (key, now) = (self.resolve_key(&rule, &request)?, self.now());
+        let (key, now) = (self.resolve_counted_key(&rule, &request)?, self.now());
         let indices = || members.iter().map(|(index, _)| *index);
         let lifted = indices().filter(|it| self.limiter.lift_ban(*it, key, now));
         let was_banned = lifted.count() > 0;

@@ -3,6 +3,7 @@
 //! - `node`: implements [`weir_admin::Node`], including readiness. Start here.
 //! - `limits`: shows rules, and changes their limits.
 //! - `clients`, `client_names`: commands about single clients, and the keys behind their names.
+//! - `former_keys`: the records that an earlier release stored under other keys.
 //! - `name_coverage`: the requests that a name stands for.
 //! - `roster`: the members and shares of bounded mode.
 //! - `usage_reports`: the completeness of usage reports.
@@ -11,6 +12,7 @@
 
 mod client_names;
 mod clients;
+mod former_keys;
 pub(crate) mod limit_metrics;
 mod limits;
 mod metrics;

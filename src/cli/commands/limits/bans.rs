@@ -5,15 +5,16 @@ use weir_admin::views::{BansView, ResetRequest, UnbanView, WithWarnings};
 use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{print_change_outcome, print_text_or_json, rule_path, truncated_table};
+use super::format::{print_change_outcome, print_text_or_json, print_warnings, rule_path, truncated_table};
 use crate::args::LimitsArgs;
 use crate::terminal::table_with_header;
 
 /// Prints up to `count` active bans.
 pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {
     let view = node.get_if_supported(&format!("/v1/bans?limit={count}")).await?;
-    let view: BansView = view.ok_or_else(|| unsupported("bans"))?;
-    print_text_or_json(args, &view, || format_bans(&view))
+    let view: WithWarnings<BansView> = view.ok_or_else(|| unsupported("bans"))?;
+    print_warnings(&view.warnings);
+    print_text_or_json(args, &view, || format_bans(&view.result))
 }
 
 /// Lifts the ban of `client` under `rule`.

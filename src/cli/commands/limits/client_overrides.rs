@@ -79,9 +79,11 @@ pub(super) async fn print_client_overrides(
     count: u16,
 ) -> anyhow::Result<()> {
     let path = format!("/v1/overrides?limit={count}");
-    let view: Option<OverridesView> = node.get_if_supported(&path).await?;
+    let view: Option<WithWarnings<OverridesView>> = node.get_if_supported(&path).await?;
     let view = view.ok_or_else(|| unsupported(FEATURE_NAME))?;
+    print_warnings(&view.warnings);
     print_text_or_json(args, &view, || {
+        let view = &view.result;
         if view.overrides.is_empty() {
             return "no client limits are set\n".to_owned();
         }
