@@ -16,7 +16,7 @@ from local_cluster import NODES, Cluster
 from page.cluster import ask
 from processes import Address, wait_until, weir_echo
 
-from . import bounded
+from . import accounts, bounded
 from .nodes import command, config_file
 
 LIMIT = 30
@@ -104,6 +104,7 @@ def main() -> None:
         with Cluster(config_file(upstream, f"{LIMIT}/year"), binary=old) as cluster:
             update_and_roll_back(report, cluster, old, new)
         if minor_version(old) >= (0, 6):
+            accounts.keep_their_effect(report, upstream, old, new)
             bounded.keeps_balances(report, upstream, old, new)
     print(summary([report], "upgrade"))
     sys.exit(1 if report.failed else 0)

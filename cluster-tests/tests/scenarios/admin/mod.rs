@@ -8,13 +8,17 @@
 //! - `scaling_claims`: the same while the cluster is scaled, with shadow rules and names with spaces.
 //! - `usage_reports`: usage reports.
 //! - `usage_reports_generated`: usage reports under generated schedules.
+//! - `several_readings`: the bills and counts of requests that select several plans or keys.
+//! - `former_keys`: bans and client limits under the keys of an earlier release.
 //! - `redaction`: no secrets in any output.
 
 mod client_commands;
 mod command_claims;
+mod former_keys;
 mod redaction;
 mod runtime_limits;
 mod scaling_claims;
+mod several_readings;
 mod status;
 mod sync_mode;
 mod usage_reports;

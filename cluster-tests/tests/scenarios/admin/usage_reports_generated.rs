@@ -4,6 +4,8 @@
 //! Each seed mixes plan edits, runtime changes, reloads, restarts, bounded mode, a full table and period ends under continuous
 //! traffic on three nodes. Odd seeds add a partition, crashes and stops of all nodes. `WEIR_SEED` selects the first seed, and
 //! `WEIR_SCHEDULES` the number of seeds.
+//!
+//! A header, the path or the query selects each plan, and requests are spelled so that their readings select several.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -111,11 +113,33 @@ async fn send_requests_forever(
         let headers = format!(
             "{REQUEST_ID_HEADER}: {number}\r\nx-plan: {plan}\r\n{RESPONSE_DELAY_HEADER}: {delay}\r\n"
         );
-        let status = connection.get("", CLIENTS[at], &headers).await;
+        let status = connection
+            .get(&random_target(&mut random, plan), CLIENTS[at], &headers)
+            .await;
         let request = &mut requests.lock().expect("no holder panics")[index];
         request.upstream_arrival_ms = arrivals.take_arrival_ms(number);
         request.ended_at_ms = Some(clock::now_unix_ms());
         request.is_answered = status.is_ok();
+    }
+}
+
+/// Returns a path and a query that some upstream reads as naming `plan`.
+fn random_target(random: &mut StdRng, plan: &str) -> String {
+    let other = PLANS[random.random_range(0..PLANS.len())];
+    let path = ["v1/PLAN", "v1/PLAN/", "V1/PLAN", "v1/PLAN;a", "v1%2FPLAN"][random.random_range(0..5)];
+    let query = ["plan=PLAN", "plan=PLAN&plan=OTHER", "plan=OTHER&plan=PLAN"][random.random_range(0..3)];
+    format!("{path}?{query}")
+        .replace("PLAN", plan)
+        .replace("OTHER", other)
+}
+
+/// Returns a setting that selects the requests of `plan`.
+fn random_selector(random: &mut StdRng, plan: &str) -> String {
+    match random.random_range(0..4) {
+        0 => format!("for: 'header:x-plan={plan}'"),
+        1 => format!("for: 'path:/v1/{plan}'"),
+        2 => format!("matches: [{{path_regex: '/v[0-9]/{plan}'}}]"),
+        _ => format!("matches: [{{query: {{plan: {plan}}}}}]"),
     }
 }
 
@@ -132,19 +156,22 @@ fn random_plans_config(random: &mut StdRng, has_snapshots: bool) -> String {
             _ => format!("windows: {limit}/6s"),
         };
         let suffix = ["", "-2"][random.random_range(0..2)];
-        tiers.push(format!(
-            "{{name: {plan}{suffix}, for: 'header:x-plan={plan}', {limits}}}"
-        ));
+        let selector = random_selector(random, plan);
+        tiers.push(format!("{{name: {plan}{suffix}, {selector}, {limits}}}"));
     }
+    let [pro, top] = ["pro", "top"].map(|plan| random_selector(random, plan));
     format!(
         "
+routing: {{tolerant_upstreams: true}}
 rules:
   - {{name: plan, {REPORTED}, mode: gossip, windows: {}/6s, shadow: {}{}}}
-  - {{name: held, {REPORTED}, mode: gossip, windows: 9000/6s, hits: {{statuses: 2xx}}}}
+  - {{name: held, {REPORTED}, mode: gossip, windows: 9000/6s, hits: {{statuses: 2xx}}, overrides: [
+      {{name: pro, {pro}, windows: 8000/6s, counters: shared}},
+      {{name: top, {top}, windows: 8000/6s}}]}}
   - {{name: switched, {REPORTED}, windows: 9000/6s}}
   - {{name: monthly, {REPORTED}, mode: gossip, windows: 900000/month, overrides: [
-      {{name: pro, for: 'header:x-plan=pro', windows: 900000/month-from-10}},
-      {{name: top, for: 'header:x-plan=top', rate: 9000/second}}]}}
+      {{name: pro, {pro}, windows: 900000/month-from-10}},
+      {{name: top, {top}, rate: 9000/second}}]}}
   - {{name: visitors, by: 'header:x-client', for: 'header:x-plan=visitor', mode: gossip, windows: 9/year}}
 bounded: {{skew: 500ms, retire_on_restart: true}}
 limits: {{max_keys: {MAX_KEYS}{}}}

@@ -259,3 +259,31 @@ async fn assert_state_is_restored(name: &str, written_at: u64) -> String {
     }
     warnings
 }
+
+/// Version 0.6.0 banned `ann`, `josé` and `mary jane`, under keys that kept accents and spaces.
+#[tokio::test]
+async fn the_account_bans_of_0_6_0_apply_to_every_spelling() {
+    cluster_tests::require!(FakeTime);
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = start_from_released_snapshot(
+        &released_snapshot_dir("v0.6.0-accounts"),
+        folder.path(),
+        1_798_833_503_577,
+    )
+    .await;
+    let node = &cluster.nodes[0];
+    assert_eq!(node.fetch_admin_json("/v1/bans").await.unwrap()["total"], 3);
+    for (names, status) in [
+        ("ann jos%C3%A9 JOSE mary+jane maryjane", 429),
+        ("mary ren%C3%A9", 401),
+    ] {
+        for name in names.split(' ') {
+            let mut connection = RawConnection::open(node.proxy_address()).await.unwrap();
+            assert_eq!(
+                connection.get(&format!("?email={name}"), "", "").await.unwrap(),
+                status,
+                "{name}"
+            );
+        }
+    }
+}

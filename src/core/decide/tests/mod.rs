@@ -3,6 +3,7 @@
 mod bounded;
 mod calendar;
 mod options;
+mod several_keys;
 
 use std::sync::Barrier;
 use std::sync::atomic::AtomicU64;

@@ -236,6 +236,38 @@ async fn a_ban_falls_on_the_value_that_is_over_its_limit() {
 }
 
 #[tokio::test]
+async fn a_cost_that_exceeds_the_remainder_of_one_value_bans_only_that_value() {
+    let upstream = MockUpstream::spawn_echo().await;
+    for limit in [
+        "windows: 10/year, hits: {by_method: {POST: 4}}",
+        "rate: 10/day, burst: 10, hits: {by_method: {POST: 4}}",
+        "windows: 2/year, hits: {statuses: 2xx, hold: false}",
+    ] {
+        for both in ["id=ann&id=bob", "id=bob&id=ann"] {
+            let rule = format!("{{name: r, by: 'body:id', {limit}, ban: {{after: 1/year, for: 1h}}}}");
+            let gateway = Gateway::start(upstream.address, &format!("{ROUTES}\nrules: [{rule}]"));
+            for (body, status) in [("id=bob", 200), ("id=bob", 200), (both, 429), ("id=ann", 200)] {
+                let request = format!(
+                    "POST /a HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+                assert_eq!(
+                    with_timeout(gateway.send_request(&request)).await.status(),
+                    status,
+                    "{limit}: {both}"
+                );
+            }
+            let limiter = gateway.shared.limiter();
+            let bans = limiter.bans(weir_telemetry::clock::wall_clock());
+            assert_eq!(
+                Vec::from_iter(bans.iter().map(|ban| limiter.clients().name(ban.key).unwrap())),
+                ["bob"]
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_request_is_never_billed_twice() {
     assert_responses(
         "by: 'body:id', report: true",
