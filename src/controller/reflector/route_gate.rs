@@ -75,6 +75,13 @@ impl RouteGate {
         self.back.changes.get(key).or(self.front.changes.get(key))
     }
 
+    /// Returns the queued versions of an object.
+    pub(super) fn versions(&self, key: &ObjectKey) -> impl Iterator<Item = &Manifest> {
+        [&self.front, &self.back]
+            .into_iter()
+            .filter_map(move |batch| batch.changes.get(key)?.as_ref())
+    }
+
     pub(super) fn get_mut(&mut self, key: &ObjectKey) -> Option<&mut Option<Manifest>> {
         self.back.changes.get_mut(key).or(self.front.changes.get_mut(key))
     }

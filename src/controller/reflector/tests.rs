@@ -293,3 +293,18 @@ fn a_denied_namespace_blocks_the_queue_only_while_it_has_routes() {
     fixture.answer_all();
     assert!(fixture.store.release_changes(now(), |_, _| {}).is_none());
 }
+
+#[test]
+fn a_queued_foreign_gateway_causes_no_further_list() {
+    let mut fixture = Fixture::new();
+    fixture.put(Kind::HttpRoute, "old", &route("web", 1));
+    fixture.requests.clear();
+    for version in 0..3 {
+        fixture.put(
+            Kind::Gateway,
+            "other",
+            &json!({"gatewayClassName": "other", "version": version}),
+        );
+    }
+    assert!(fixture.requests.is_empty());
+}

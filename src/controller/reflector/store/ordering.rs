@@ -92,11 +92,18 @@ impl Store {
         })
     }
 
-    /// Whether a change of a class, Gateway or `ListenerSet` is queued.
+    /// Whether a change of a class, Gateway or `ListenerSet` that is or was this controller's is queued.
     pub(super) fn has_queued_parents(&self) -> bool {
-        Kind::ROUTE_PARENTS
+        let mut queued = Kind::ROUTE_PARENTS
             .into_iter()
-            .any(|kind| self.route_gate.keys(kind).next().is_some())
+            .flat_map(|kind| self.route_gate.keys(kind));
+        queued.any(|key| {
+            let mut versions = self
+                .route_gate
+                .versions(key)
+                .chain(self.objects.get(key.0, &key.1));
+            versions.any(|one| (self.is_managed)(&self.objects, key, one))
+        })
     }
 
     fn is_deleted(&self, key: &ObjectKey) -> bool {
