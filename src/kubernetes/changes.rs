@@ -71,6 +71,17 @@ pub fn is_managed(
     }
 }
 
+/// Whether the `new` version of a route has more `ExtensionRef` filters than the `old` one, which may therefore be too open.
+#[must_use]
+pub fn adds_required_policy(old: &Manifest, new: &Manifest) -> bool {
+    let count = |route: &Manifest| {
+        let route = route.to_value();
+        let filters = array_items(&route["spec"]["rules"]).flat_map(|rule| array_items(&rule["filters"]));
+        filters.filter(|filter| filter["type"] == "ExtensionRef").count()
+    };
+    count(new) > count(old)
+}
+
 /// Whether the change of an object to `new` must not overtake earlier changes of routes. `queued` returns the change that waits for
 /// an object. In both, a version of `None` is a deletion.
 #[must_use]

@@ -46,7 +46,7 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
-pub use changes::{is_managed, waits_for_routes};
+pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;

@@ -86,7 +86,7 @@ pub(crate) async fn publish_snapshots(
         let is_stalled = stall_deadline.take_if(|deadline| *deadline <= now()).is_some();
         metrics.set_stalled(is_stalled);
         if is_stalled {
-            store.close_deleted_objects();
+            store.close_outdated_objects();
         }
         for fetch in store.start_fetches(&*loader.find_references) {
             let _ = loader.fetch_requests.send(fetch);

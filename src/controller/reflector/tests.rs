@@ -196,7 +196,7 @@ fn a_deleted_service_keeps_its_endpoints_until_the_queue_stalls() {
     fixture.delete(Kind::Service, "a");
     fixture.delete(Kind::EndpointSlice, "a-1");
     assert!(fixture.has(Kind::EndpointSlice, "a-1"));
-    fixture.store.close_deleted_objects();
+    fixture.store.close_outdated_objects();
     assert!(!fixture.has(Kind::EndpointSlice, "a-1"));
 }
 
@@ -307,4 +307,20 @@ fn a_queued_foreign_gateway_causes_no_further_list() {
         );
     }
     assert!(fixture.requests.is_empty());
+}
+
+#[test]
+fn a_route_that_gains_a_required_policy_is_closed_while_the_queue_stalls() {
+    for (filter, is_closed) in [("ExtensionRef", true), ("URLRewrite", false)] {
+        let (mut fixture, old) = (Fixture::new(), name(Kind::HttpRoute, "old"));
+        let spec = json!({"parentRefs": [{"name": "web"}], "rules": [{"filters": [{"type": filter}]}]});
+        fixture.put(Kind::HttpRoute, "old", &spec);
+        fixture.store.close_outdated_objects();
+        assert_eq!(
+            fixture.store.snapshot().objects.is_closed(Kind::HttpRoute, &old),
+            is_closed
+        );
+        fixture.answer_all();
+        assert!(!fixture.store.snapshot().objects.is_closed(Kind::HttpRoute, &old));
+    }
 }

@@ -59,7 +59,7 @@ pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Objects {
     by_kind: BTreeMap<Kind, BTreeMap<Name, Manifest>>,
-    /// The objects that were deleted, and keep their requests until earlier changes have applied.
+    /// The objects that were deleted or are too open, and keep their requests until earlier changes have applied.
     closed: BTreeSet<ObjectKey>,
     /// Whether the objects are the input of `weir check`, which may lack objects that the cluster has.
     is_partial: bool,
@@ -81,7 +81,7 @@ impl Objects {
         self.by_kind.get_mut(&kind)?.remove(name)
     }
 
-    /// Ends the access that a deleted object gives, without passing its requests to other routes. Returns whether anything changed.
+    /// Ends the access that an outdated object gives, without passing its requests to other routes. Returns whether anything changed.
     pub fn close(&mut self, kind: Kind, name: Name) -> bool {
         match kind {
             Kind::EndpointSlice | Kind::ReferenceGrant => self.remove(kind, &name).is_some(),

@@ -90,7 +90,7 @@ impl RouteTable<'_> {
                 objects.is_closed(kind, &Name::new(namespace, &parent.name))
             };
             if objects.is_closed(route.kind, route.name) || route.parents.iter().all(is_deleted) {
-                one.policy_error = Some("it was deleted".to_owned());
+                one.policy_error = Some("its deletion or new policy is waiting to be applied".to_owned());
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
-use weir_kubernetes::{Kind, Manifest, Objects, waits_for_routes};
+use weir_kubernetes::{Kind, Manifest, Objects, adds_required_policy, waits_for_routes};
 
 use super::{Store, source_of};
 use crate::reflector::reference_tracker::ObjectKey;
@@ -126,11 +126,25 @@ impl Store {
         self.route_gate.waiting_since()
     }
 
-    /// Closes the objects whose deletion is queued, so that they do not serve through an outage.
-    pub(crate) fn close_deleted_objects(&mut self) {
+    /// Closes the objects whose deletion is queued, and the routes that wait for a required policy, so
+    /// that they do not serve through an outage.
+    pub(crate) fn close_outdated_objects(&mut self) {
         let queued = Kind::ALL.into_iter().flat_map(|kind| self.route_gate.keys(kind));
-        let deleted: Vec<_> = queued.filter(|key| self.is_deleted(key)).cloned().collect();
-        for (kind, name) in deleted {
+        let gains_policy = |key: &ObjectKey| {
+            let stored = self
+                .objects
+                .get(key.0, &key.1)
+                .filter(|_| Kind::ROUTES.contains(&key.0));
+            let last = self.route_gate.get(key).and_then(Option::as_ref);
+            stored
+                .zip(last)
+                .is_some_and(|(old, new)| adds_required_policy(old, new))
+        };
+        let outdated: Vec<_> = queued
+            .filter(|key| self.is_deleted(key) || gains_policy(key))
+            .cloned()
+            .collect();
+        for (kind, name) in outdated {
             if self.objects.close(kind, name) {
                 self.spec_generation += 1;
                 self.revision += 1;
@@ -157,7 +171,7 @@ impl Store {
                 }
             }
         }
-        self.close_deleted_objects();
+        self.close_outdated_objects();
     }
 
     fn set(&mut self, (kind, name): ObjectKey, object: Option<Manifest>) {
