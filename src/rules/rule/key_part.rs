@@ -25,14 +25,11 @@ const CREDENTIAL_FIELD_WORDS: [&str; 9] = [
     "pin",
     "pwd",
 ];
-/// The credential words that also occur within ordinary ones, such as `author`, `keyword` and `shipping`.
-const AMBIGUOUS_WORDS: [&str; 3] = ["auth", "key", "pin"];
-/// The letters with which a credential's name continues after such a word, as in `authorization` and `keyid`.
-const CREDENTIAL_CONTINUATIONS: [&str; 13] = [
-    "data", "entic", "hash", "header", "id", "info", "num", "oris", "oriz", "sig", "string", "ticket", "val",
+/// Parts of ordinary words that contain a credential word by coincidence, as `shipping` contains `pin`. Any other name with a
+/// credential word stays hidden, because a list of credentials could never be complete.
+const ORDINARY_WORDS: [&str; 9] = [
+    "author", "hockey", "keyboard", "keynote", "keyspace", "keyword", "opinion", "ping", "turkey",
 ];
-/// The endings with which such a word keeps its meaning, as in `keys` and `authz`.
-const CREDENTIAL_ENDINGS: [&str; 7] = ["", "n", "no", "s", "str", "v", "z"];
 
 /// One part of a rate limit key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -103,7 +100,10 @@ impl KeyPart {
     /// values that authentication neither reads nor sets.
     #[must_use]
     pub fn looks_like_credential(&self) -> bool {
-        let has = |name: &str, words: &[&str]| words.iter().any(|word| has_credential_word(name, word));
+        let has = |name: &str, words: &[&str]| {
+            let name = without_ordinary_words(name);
+            words.iter().any(|word| name.contains(word))
+        };
         match self {
             Self::CountBy(CountBy::Cookie(_)) => true,
             Self::CountBy(CountBy::Header(name)) => has(name.as_str(), &CREDENTIAL_WORDS),
@@ -170,22 +170,15 @@ impl KeyPart {
     }
 }
 
-/// Returns whether `name` contains `word`, other than by coincidence.
-fn has_credential_word(name: &str, word: &str) -> bool {
-    let lowercase = name.to_ascii_lowercase();
-    lowercase.match_indices(word).any(|(start, _)| {
-        let end = start + word.len();
-        // In `camelCase`, a capital letter starts the next word.
-        let is_uppercase = name.as_bytes()[end - 1].is_ascii_uppercase();
-        let letters = name[end..]
-            .bytes()
-            .take_while(|it| it.is_ascii_alphabetic() && it.is_ascii_uppercase() == is_uppercase);
-        let rest = &lowercase[end..end + letters.count()];
-        let mut continuations = CREDENTIAL_CONTINUATIONS.iter().chain(&CREDENTIAL_FIELD_WORDS);
-        !AMBIGUOUS_WORDS.contains(&word)
-            || CREDENTIAL_ENDINGS.contains(&rest)
-            || continuations.any(|it| lowercase[end..].starts_with(it))
-    })
+/// Returns `name` in lowercase, with a space in place of each of the [`ORDINARY_WORDS`].
+fn without_ordinary_words(name: &str) -> String {
+    let name = name
+        .to_ascii_lowercase()
+        .replace("authoriz", "auth")
+        .replace("authoris", "auth");
+    ORDINARY_WORDS
+        .iter()
+        .fold(name, |name, word| name.replace(word, " "))
 }
 
 impl CountBy {
@@ -283,7 +276,8 @@ mod tests {
         let ordinary = "query:author query:AUTHOR query:coAuthorId header:x-authority query:keyword query:keywords \
             query:keyspace body:shipping_id body:shippingId capture:mapping body:opinion";
         let credentials = "query:apikey query:APIKEY query:api_key query:apiKeys query:key2 query:keyId query:accesskeyid \
-            query:keyMaterial header:authorization header:x-authentication header:x-authz header:x-auth-user query:oauth \
+            query:keyMaterial header:x-apikeyprimary header:x-keycloak-jwt query:apikeyprod query:authbearer query:keyphrase \
+            header:authorization header:x-authentication header:x-authz header:x-auth-user query:oauth \
             query:authcode query:sessionid query:author_key query:keyword_key body:pin body:user.newPin body:pinnumber";
         for (parts, expected) in [(ordinary, false), (credentials, true)] {
             for part in parts.split(' ') {
