@@ -34,17 +34,22 @@ impl Limiter {
         self.table().denied_charge(decision, charges)
     }
 
-    /// Returns those `charges` of one request that usage reports count: the first of each set of rules and tiers that exclude
-    /// one another. A shadow rule does not take the place of an enforced one.
+    /// Returns those `charges` of one request that usage reports count: of each set of rules and tiers that exclude one
+    /// another, the first with the highest cost. A shadow rule does not take the place of an enforced one.
     #[must_use]
     pub fn billed_charges(&self, charges: &[Charge]) -> SmallVec<[Charge; 4]> {
         let table = self.table();
         let bill_of = |charge: &Charge| table.meter(charge.rule).map(|meter| &meter.bill);
-        let mut billed = SmallVec::new();
-        for charge in charges {
-            let bill = bill_of(charge);
-            if bill.is_some() && billed.iter().all(|known| bill_of(known) != bill) {
-                billed.push(*charge);
+        // Costs that depend on the request or the response in different ways cannot be compared, and one of them may be zero.
+        let pricing_of = |charge: &Charge| table.rules.get(charge.rule).map(|rule| &rule.options.hits);
+        let mut billed: SmallVec<[Charge; 4]> = SmallVec::new();
+        for charge in charges.iter().filter(|charge| bill_of(charge).is_some()) {
+            let is_same_bill =
+                |known: &Charge| bill_of(known) == bill_of(charge) && pricing_of(known) == pricing_of(charge);
+            match billed.iter_mut().find(|known| is_same_bill(known)) {
+                Some(known) if known.hits < charge.hits => *known = *charge,
+                Some(_) => {}
+                None => billed.push(*charge),
             }
         }
         billed

@@ -122,3 +122,24 @@ async fn one_rule_of_a_group_and_one_key_of_a_rule_bill_a_request() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_cheaper_or_free_rule_of_a_group_does_not_take_the_bill() {
+    for hits in ["1", "{statuses: [201]}"] {
+        let cluster = start(&format!(
+            "{{name: cheap, one_of: plans, {REPORTED}, {SPECIAL}, windows: 999/year, hits: {hits}}}, \
+             {{name: usual, one_of: plans, {REPORTED}, windows: 999/year, hits: 10}}"
+        ))
+        .await;
+        let node = &cluster.nodes[0];
+        assert_eq!(count_served(node, "v1/a?size=s&size=xl", "ann").await, 10);
+        for (rule, expected) in [("cheap", 0), ("usual", 100)] {
+            let rows = bill(node, &format!("rule={rule}"), "client").await;
+            assert_eq!(
+                rows.iter().map(|(_, used)| used).sum::<u64>(),
+                expected,
+                "{rule}, {hits}"
+            );
+        }
+    }
+}
