@@ -42,7 +42,11 @@ CONSUMER_HEADERS = (
     "x-credential-identifier",
     "x-anonymous-consumer",
 )
-CLIENT_HEADERS = ("x-real-ip", "forwarded", "x-forwarded-client-cert", "x-forwarded-prefix")
+CLIENT_HEADERS = (
+    "x-real-ip",
+    "forwarded",
+    *(f"x-forwarded-{name}" for name in ("client-cert", "prefix", "path", "scheme", "ssl")),
+)
 FORGED_CONSUMER = {f"x{a}CONSUMER{b}username": "admin" for a, b in itertools.product("-_.", repeat=2)}
 # The settings of a real site, each of which is inserted after its key in an example.
 SURROUNDINGS = {
