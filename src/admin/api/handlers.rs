@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 use weir_core::clients::{CounterQuery, OVERRIDES_MAX};
 use weir_core::decide::Limiter;
@@ -225,7 +225,7 @@ impl Api {
         for (it, (_, key)) in view.result.overrides.iter_mut().zip(keys) {
             it.name = it.name.take().or_else(|| survey.name(self.node.limiter(), key));
         }
-        Ok(ok(&view))
+        Ok(ok_list(&view))
     }
 
     pub(super) async fn get_usage_report(&self, call: EndpointCall) -> ApiResult {
@@ -241,7 +241,9 @@ impl Api {
 
     pub(super) async fn list_bans(&self, call: EndpointCall) -> ApiResult {
         let max_rows = parse_row_limit_query(&call.query, RESPONSE_ROWS_MAX)?;
-        Ok(ok(&bans::list(&self.node, &self.counter_scanner, max_rows).await))
+        Ok(ok_list(
+            &bans::list(&self.node, &self.counter_scanner, max_rows).await,
+        ))
     }
 
     pub(super) async fn get_roster(&self) -> ApiResult {
@@ -274,5 +276,14 @@ impl Collector for NodeMetricsCollector {
         let mut scrape = ScrapeEncoder(encoder);
         self.0.metrics().add_to(&mut scrape)?;
         self.0.add_metrics(&mut scrape)
+    }
+}
+
+/// Returns a list, with the field `warnings` only if there are any.
+fn ok_list(list: &WithWarnings<impl Serialize>) -> AdminResponse {
+    if list.warnings.is_empty() {
+        ok(&list.result)
+    } else {
+        ok(list)
     }
 }
