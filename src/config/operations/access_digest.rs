@@ -234,6 +234,6 @@ mod tests {
     #[test]
     fn the_digest_of_a_configuration_never_changes() {
         let text = config(&ACCESS_RULES).access_digest().to_text();
-        assert_eq!(encode_hex(&hash_parts(&[text])[..8]), "PIN");
+        assert_eq!(encode_hex(&hash_parts(&[text])[..8]), "12a4f920be7e124a");
     }
 }
