@@ -14,6 +14,9 @@ use super::rules::active::Rules;
 use super::rules::compiled::RuleTable;
 use super::rules::window::CompiledWindow;
 
+/// The rule index and the period of a window, and the charges that follow that of its latest state.
+type WindowCursor<'c> = ((usize, Period), Iter<'c, Charge>);
+
 #[doc(hidden)]
 impl Limiter {
     /// Returns the charge of each state of the `decision` on `charges`. A rule may be left out of `charges` with all its tiers.
@@ -101,8 +104,7 @@ impl RuleTable {
         states: &[WindowState],
         charges: &'c [Charge],
     ) -> impl Iterator<Item = Option<&'c Charge>> {
-        // The charges that follow the latest state of each window.
-        let mut cursors: SmallVec<[((usize, Period), Iter<'c, Charge>); 4]> = SmallVec::new();
+        let mut cursors: SmallVec<[WindowCursor<'c>; 4]> = SmallVec::new();
         states.iter().map(move |state| {
             let mut of_rule = charges.iter().filter(|charge| charge.rule == state.rule);
             if let Some(position) = state.key_position() {
