@@ -108,7 +108,7 @@ impl NodeParts {
             let mut keys = Vec::new();
             for order in [PartOrder::Sorted, PartOrder::Configured] {
                 for_each_folded_identity(&config, rule, name, (order, folding), |it| {
-                    keys.push(hasher.hash(it))
+                    keys.push(hasher.hash(it));
                 });
             }
             keys

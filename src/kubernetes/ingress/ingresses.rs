@@ -191,7 +191,7 @@ impl<'o> Ingresses<'o> {
                         add(path.source(), ingress.path_sort_key(path), claim, route);
                     }
                     Err(problem) if is_protected => {
-                        diagnostics.warn_unenforced(ingress.key(), problem.message)
+                        diagnostics.warn_unenforced(ingress.key(), problem.message);
                     }
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }

@@ -52,12 +52,12 @@ fn widen(one: &Match) -> Option<Match> {
     }
     for (name, value) in &one.headers {
         add_condition(&mut wider, value, |to, value| {
-            drop(to.headers.insert(name.clone(), value))
+            to.headers.insert(name.clone(), value);
         });
     }
     for (name, value) in &one.query {
         add_condition(&mut wider, value, |to, value| {
-            drop(to.query.insert(name.clone(), value))
+            to.query.insert(name.clone(), value);
         });
     }
     Some(wider)
