@@ -52,13 +52,6 @@ impl Monitor {
 
     pub(super) fn observe_members(&self, now: UnixMillis) {
         let members = self.cluster.members();
-        if self
-            .expected
-            .shortfall(members.iter().filter(|it| it.live).count())
-            == 0
-        {
-            *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner) = now;
-        }
         let states = members.iter().map(|it| {
             (
                 it.replica.node.to_string(),

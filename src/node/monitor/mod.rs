@@ -35,6 +35,7 @@ use weir_telemetry::problem::{self, Problem, Problems, join_names};
 use crate::counts::{DecisionCounts, RuleStats};
 use crate::history::known_nodes::KnownNodes;
 use crate::history::store::History;
+use crate::peers::NodeState;
 use seeds::ExpectedCluster;
 use split_cluster::{Rejections, SplitDetector};
 
@@ -130,10 +131,15 @@ impl Monitor {
         self.add_raised_problems(self.detect_problems())
     }
 
-    /// Returns this node's view of the cluster.
+    /// Returns this node's view of the cluster, and records whether it is complete. The monitor calls it every second.
     #[must_use]
     pub fn cluster_state(&self) -> ClusterState {
-        ClusterState::read(self)
+        let state = ClusterState::read(self);
+        let live_peers = state.peers.iter().filter(|peer| peer.state != NodeState::Dead);
+        if self.expected.shortfall(1 + live_peers.count()) == 0 {
+            *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner) = wall_clock();
+        }
+        state
     }
 
     /// Returns the problems that each live peer has published.
