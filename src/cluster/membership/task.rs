@@ -446,6 +446,16 @@ impl Membership {
         self.publish_attribute(attributes::PRESENCE_KEY, left).await;
         self.departure_receipts.start_recording();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
+        // Processes with the same node ID are no peers, but would later tell their peers that this one has crashed.
+        let view = Arc::clone(&self.channels.view.borrow());
+        let duplicates = view
+            .members
+            .iter()
+            .filter(|it| !it.is_self && it.replica.node == self.me);
+        if view.peers.is_empty() && duplicates.clone().next().is_some() {
+            duplicates.for_each(|member| self.start_handshake(member.address));
+            tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;
+        }
         while !self.channels.view.borrow().peers.is_empty() {
             self.gossip_now();
             tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;

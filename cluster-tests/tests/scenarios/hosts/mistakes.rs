@@ -204,7 +204,11 @@ async fn all_nodes_have_one_id() {
     cluster_tests::require!(Namespaces, DnsServer);
     let mut hosts = Hosts::install().await;
     hosts.set_variable(ALL, "WEIR_NODE_ID", Some("weir"));
-    hosts.start();
+    // One after the other, so that the same process is the newest in every run.
+    for node in &mut hosts.nodes {
+        node.start();
+        node.await_log("gossip started").await;
+    }
     hosts
         .await_status(ALL, 3, &["give each process its own node ID"])
         .await;
