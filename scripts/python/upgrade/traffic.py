@@ -40,18 +40,7 @@ EXAMPLES = """burst by-route consumers count-by denied exemptions hits login min
 SUFFIXES = """/ /42 ?page=2&q=a%20b /report%202026.pdf /caf%C3%A9 /user@example.com /user%40example.com /a,b /c++
     /jobs:cancel /2026-06-15T12%3A00%3A00Z /group%2Fproject ;jsessionid=A1 /Items(1)/$count /~ann/.profile /100%25"""
 # The requests whose result was wrong in the release: the example, a pattern for the request, and the reason.
-CORRECTIONS: list[tuple[str, str, str]] = [
-    ("keys", "(no|wrong) key", "a Basic challenge opened the password dialog, although nobody has a password"),
-    ("passwords", "wrong key", "a Basic challenge opened the password dialog for a script with a wrong key"),
-    ("keys", "preflight for POST", "the preflight matched no route"),
-    ("keys", "preflight with wildcards", "browsers take `*` as a header name if the request has credentials"),
-    ("keys", "script with wildcards", "browsers take `*` as a header name if the request has credentials"),
-    ("keys", "script", "scripts of other origins could not read the rate limit headers"),
-    ("keys", "empty correlation ID", "an empty ID was kept, unlike in Kong"),
-    ("retries", "RFC 850|asctime", "a `Retry-After` with an obsolete date was retried at once"),
-    ("kong", "/(grpcs|wss)", "a route for TLS only served plaintext"),
-    ("kong", "/redirect", "a redirect preceded the `acl` that rejects the request in Kong"),
-]
+CORRECTIONS: list[tuple[str, str, str]] = []
 
 BILLING = """
 rules:
@@ -102,6 +91,7 @@ DATES = {
 }
 LIMIT_HEADERS = "(?i)ratelimit|retry-after"
 BROWSER_HEADERS = f"{LIMIT_HEADERS}|www-authenticate|access-control|correlation"
+RANDOM_ID = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"
 
 Results = dict[str, object]
 
@@ -124,7 +114,7 @@ class Node:
             response = connection.getresponse()
             response.read()
         limits = [field for field in response.getheaders() if re.search(shown, field[0])]
-        return response.status, sorted(limits)
+        return response.status, sorted((name, re.sub(RANDOM_ID, "UUID", value)) for name, value in limits)
 
     def command(self, *args: str) -> str:
         argv = [str(self.binary), *args, "--admin", "{}:{}".format(*self.admin)]
