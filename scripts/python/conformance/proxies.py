@@ -309,7 +309,6 @@ def forgeries(name: str) -> dict[str, str]:
 def describes_the_client(report: Report, front: Front, app: App, weir: Address) -> None:
     """The same requests go through the proxy, and directly through Weir."""
     compared = (*CONSUMER_HEADERS, *CLIENT_HEADERS, "x-forwarded-host", "x-forwarded-proto")
-    client, key = next(CLIENTS), {"X-Api-Key": "key"}
 
     def seen(address: Address, source: str, path: str, headers: dict[str, str]) -> dict[str, object]:
         # The query keeps the response out of the caches.
@@ -321,7 +320,8 @@ def describes_the_client(report: Report, front: Front, app: App, weir: Address) 
         }
 
     requests = [(CDN, "/public", {"X-Forwarded-For": next(VISITORS)})]
-    for path, headers in (("/api", key), ("/guests", {}), ("/public", {})):
+    for path, headers in (("/api", {"X-Api-Key": "key"}), ("/guests", {}), ("/public", {})):
+        client = next(CLIENTS)  # One client for all paths would exceed the example's limit.
         requests += [(client, path, headers | forgeries(name)) for name in (*compared, "x-forwarded-for")]
         requests.append((client, path, headers | {"Connection": ", ".join((*CONSUMER_HEADERS, "x-real-ip"))}))
     differences = []
