@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
@@ -59,6 +60,10 @@ pub(crate) async fn run_accept_loop(
 async fn wait_for_slot(worker: &Worker) -> OwnedSemaphorePermit {
     let slots = worker.connection_slots();
     let mut acquiring = pin!(slots.acquire());
+    // Join the queue before asking for room, or another worker's new client may take the slot that is freed.
+    if let Some(permit) = acquiring.as_mut().now_or_never() {
+        return permit;
+    }
     loop {
         worker.metrics_shard().connection_limit_waits.add(1);
         let _demand = slots.demand_room();
