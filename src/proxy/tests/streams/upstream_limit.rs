@@ -62,6 +62,23 @@ async fn one_client_can_use_all_connections_even_if_they_were_idle_on_other_work
 }
 
 #[tokio::test]
+async fn shared_connections_stay_open_up_to_the_idle_limit_of_all_workers() {
+    for (workers, connections) in [(1, 8 + 6), (4, 8)] {
+        let upstream = GatedUpstream::spawn(OK).await;
+        let settings = "connections_max: 8, idle_connections: 2";
+        let gateway = start_gateway_with_workers(workers, &upstream.mock, "", settings);
+        for round in 1..=2 {
+            let mut clients = send_from_new_clients(&gateway, 8, GET).await;
+            upstream.wait_for_requests(8 * round).await;
+            upstream.gate.add_permits(8);
+            with_timeout(expect_ok_responses(&mut clients)).await;
+            eventually("all have ended", async || gateway.metrics().in_flight == 0).await;
+        }
+        assert_eq!(upstream.mock.connection_count(), connections);
+    }
+}
+
+#[tokio::test]
 async fn busy_clients_on_all_workers_share_the_same_few_connections() {
     for (workers, limit) in [(1, 4), (32, 4), (32, 12)] {
         let upstream = MockUpstream::spawn_echo().await;

@@ -224,6 +224,11 @@ impl UpstreamState {
         }
     }
 
+    /// How many idle connections to one endpoint the workers may share: as many as their own pools would hold.
+    pub(crate) fn spare_connections_max(&self) -> usize {
+        self.config.idle_connections.saturating_mul(self.counters.len())
+    }
+
     /// Returns the counters of one worker. Only that worker writes to them.
     pub(crate) fn worker_counters(&self, worker: usize) -> &WorkerCounters {
         &self.counters[worker % self.counters.len()]

@@ -17,7 +17,7 @@ impl EndpointPool {
     pub(super) fn add_spare(&self, idle: IdleConnection) {
         let limit = self.limit();
         let is_wanted =
-            limit.has_waiters() || limit.spares().len() < self.upstream_state.config.idle_connections;
+            limit.has_waiters() || limit.spares().len() < self.upstream_state.spare_connections_max();
         if is_wanted && let Some((stream, guard)) = idle.connection.into_idle_stream() {
             self.has_spares.set(true);
             limit.spares().push(SpareConnection {
