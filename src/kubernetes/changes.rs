@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::backend::SERVICE_NAME_LABEL;
 use crate::ingress::{ManagedIngressClasses, REPLACEABLE_CONTROLLERS};
 use crate::options::{CLASS_ANNOTATION, Options};
 use crate::policy::target_key;
@@ -95,7 +96,7 @@ pub fn waits_for_routes<'q>(
         // Kubernetes deletes the slices with their Service, which a route may use until its own change applies.
         (Kind::EndpointSlice, Some(old), None) => {
             let mut labels = old.metadata().unwrap_or_default().labels;
-            let service = labels.remove("kubernetes.io/service-name").unwrap_or_default();
+            let service = labels.remove(SERVICE_NAME_LABEL).unwrap_or_default();
             queued(&(Kind::Service, Name::new(&*name.namespace, service))) == Some(None)
         }
         (

@@ -10,6 +10,9 @@ use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
 use crate::resources::{Kind, Lenient, Name, Objects};
 
+/// The label in which an `EndpointSlice` names its Service.
+pub(crate) const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+
 /// Returns the sorted addresses of each Service target that is used by a route or listed in `active` (the targets of
 /// configurations still being served). Uses the ready pods or, if there are none, the terminating pods that still serve.
 #[must_use]
@@ -22,7 +25,7 @@ pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<
     for (name, object) in objects.iter(Kind::EndpointSlice) {
         // Most slices belong to Services that no route references.
         let mut labels = object.metadata().unwrap_or_default().labels;
-        let service = labels.remove("kubernetes.io/service-name");
+        let service = labels.remove(SERVICE_NAME_LABEL);
         let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
             continue;
         };

@@ -18,6 +18,7 @@ mod timeouts;
 mod tls_policy;
 mod upstream;
 
+pub(crate) use endpoints::SERVICE_NAME_LABEL;
 pub use endpoints::endpoints_with;
 pub(crate) use ingress_ports::{nginx_port, service_port};
 pub(crate) use resolver::BackendResolver;

@@ -12,8 +12,8 @@ use crate::document::{elements_at, text_at};
 use crate::gateway_api::{Attachment, attached_listeners};
 use crate::kong::KongConfig;
 use crate::report::Warnings;
-use crate::resources::{Kind, origin_key};
-use crate::route_model::Route;
+use crate::resources::{Hostname, Kind, origin_key};
+use crate::route_model::{Match, Route, Rule};
 use crate::route_table::{ProxyRoute, RouteTable};
 
 const REMEDY: &str =
@@ -68,11 +68,7 @@ impl RoutePolicies<'_> {
                 .enumerate()
                 .filter(|(_, rule)| rule.is_protected)
             {
-                for claim in route
-                    .hostnames
-                    .iter()
-                    .flat_map(|host| rule.matches.iter().map(move |one| (host, one)))
-                {
+                for claim in claims(route, rule) {
                     protected.entry(claim).or_default().push((index, position));
                 }
             }
@@ -93,11 +89,9 @@ impl RoutePolicies<'_> {
                 .source_rule
                 .filter(|(route, rule)| !routes[*route].rules[*rule].is_protected)?;
             let (route, rule) = (&routes[source.0], &routes[source.0].rules[source.1]);
-            let claims = route
-                .hostnames
-                .iter()
-                .flat_map(|host| rule.matches.iter().map(move |one| (host, one)));
-            let mut losers = claims.filter_map(|claim| protected.get(&claim)).flatten();
+            let mut losers = claims(route, rule)
+                .filter_map(|claim| protected.get(&claim))
+                .flatten();
             let (index, position) =
                 *losers.find(|other| **other > source && shares_listener(source.0, other.0))?;
             let message = format!(
@@ -120,4 +114,10 @@ impl RoutePolicies<'_> {
                 || policies.any(|(policy, _)| self.policies[policy].settings.get("auth").is_some_and(is_off))
         })
     }
+}
+
+/// Returns each match of `rule` on each hostname of its `route`.
+fn claims<'r>(route: &'r Route<'_>, rule: &'r Rule) -> impl Iterator<Item = (&'r Hostname, &'r Match)> {
+    let hosts = route.hostnames.iter();
+    hosts.flat_map(|host| rule.matches.iter().map(move |one| (host, one)))
 }

@@ -73,8 +73,8 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Closes the routes that were deleted, or whose parents all were, but that are still in `objects`.
-    pub(crate) fn close_deleted_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
+    /// Closes the routes that `objects` marks as closed, and those whose parents were all deleted.
+    pub(crate) fn close_outdated_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
         for one in &mut self.routes {
             let Some((index, _)) = one.source_rule else {
                 continue;

@@ -157,7 +157,7 @@ fn run_pipeline(
     let consumers = KnownConsumers::new(options.node_config.as_deref(), &kong_consumers);
     route_policies.check_anonymous_consumers(&consumers);
     route_policies.attach(&mut table, &routes, &gateways, &kong_config, &mut diagnostics);
-    table.close_deleted_routes(&routes, objects);
+    table.close_outdated_routes(&routes, objects);
     route_policies.report_problems(&consumers, &mut diagnostics.unenforced);
     route_policies.report_open_listeners(
         &table,
