@@ -122,8 +122,12 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
 }
 
 /// Returns a value of [`MONITORED_KEYS`], unless it is empty or too long.
-pub(crate) fn read_monitored(value: &str) -> Option<String> {
-    let is_valid = (1..=MONITORED_BYTES_MAX).contains(&value.len());
+pub(crate) fn read_monitored(key: &str, value: &str) -> Option<String> {
+    let bytes_max = match key {
+        CREDENTIALS_DIGEST_KEY => VALUE_BYTES_MAX,
+        _ => MONITORED_BYTES_MAX,
+    };
+    let is_valid = (1..=bytes_max).contains(&value.len());
     is_valid.then(|| value.to_owned())
 }
 
@@ -166,6 +170,17 @@ mod tests {
     use weir_core::{SyncMode, UnixMillis};
 
     use super::*;
+
+    #[test]
+    fn each_monitored_value_has_its_own_length_limit() {
+        for (key, bytes_max) in [(CREDENTIALS_DIGEST_KEY, 64), (ACCESS_DIGEST_KEY, 8_192)] {
+            let is_accepted = |length| read_monitored(key, &"a".repeat(length)).is_some();
+            assert_eq!(
+                [0, bytes_max, bytes_max + 1].map(is_accepted),
+                [false, true, false]
+            );
+        }
+    }
 
     #[test]
     fn what_a_node_publishes_is_what_its_peers_read() {

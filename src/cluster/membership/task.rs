@@ -266,7 +266,10 @@ impl Membership {
         let records = &mut self.peer_records;
         let read = |chitchat: &mut Chitchat| {
             let keys = attributes::MONITORED_KEYS.iter();
-            let values = keys.map(|key| (*key, live_values(chitchat, key, attributes::read_monitored)));
+            let values = keys.map(|key| {
+                let parse = |value: &str| attributes::read_monitored(key, value);
+                (*key, live_values(chitchat, key, parse))
+            });
             self.channels.monitored_values.send_replace(values.collect());
             let current = live_values(chitchat, attributes::SUPPORTS_CLIENT_SYNC_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
