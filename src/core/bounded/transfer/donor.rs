@@ -30,7 +30,7 @@ impl TokenTransfers {
         let left = self.raise_allowance(context, row, &view);
         let reply = self.grant(context, requester, row, &view, request);
         // Tokens are worth waiting for if the successor is about to inherit them, or the window's share is not decided yet.
-        let are_coming = if self.is_leaving {
+        let are_coming = if self.has_stopped {
             left > 0
         } else {
             self.holdings.is_share_pending(view.key.window.start, now)
@@ -55,7 +55,7 @@ impl TokenTransfers {
         }
         let transfers = self.rows.get_or_default(row);
         let before = transfers.granted_locally_to(requester.id_hash());
-        if self.is_leaving || !transfers.may_grant_to(requester.id_hash()) {
+        if self.has_stopped || !transfers.may_grant_to(requester.id_hash()) {
             return TokenReply {
                 granted: before,
                 empty: true,
@@ -83,7 +83,7 @@ impl TokenTransfers {
         view: &RowView,
         left: u64,
     ) {
-        if self.is_leaving || !self.holdings.has_shares() {
+        if self.has_stopped || !self.holdings.has_shares() {
             return;
         }
         let largest = context.counters.waiting().largest(row);

@@ -66,8 +66,8 @@ pub(crate) struct TokenTransfers {
     holdings: TokenHoldings,
     /// Whether every live peer supports transfer frames.
     peers_support_transfers: bool,
-    /// Whether this replica is leaving, and so neither requests nor grants tokens.
-    is_leaving: bool,
+    /// Whether this replica has stopped requesting and granting tokens for its departure.
+    has_stopped: bool,
     /// The suspension of bounded windows that the rows reflect.
     suspended_before: UnixMillis,
     /// The state of each row.
@@ -87,7 +87,7 @@ impl TokenTransfers {
         Self {
             holdings: TokenHoldings::default(),
             peers_support_transfers: true,
-            is_leaving: false,
+            has_stopped: false,
             suspended_before: UnixMillis(0),
             rows: ShardedMap::default(),
             scans: VecDeque::new(),
@@ -111,11 +111,11 @@ impl TokenTransfers {
     /// Stops requesting and granting tokens because this replica is leaving. Any tokens that it received now would be unusable
     /// until its successor inherits them.
     pub(crate) fn stop_for_departure(&mut self) {
-        self.is_leaving = true;
+        self.has_stopped = true;
     }
 
     pub(crate) fn has_stopped(&self) -> bool {
-        self.is_leaving
+        self.has_stopped
     }
 
     /// Returns whether this replica has a share table. Only then can a client request lack tokens.

@@ -257,7 +257,7 @@ impl TokenTransfers {
 
     /// Returns whether this replica can request tokens from peers.
     fn may_request(&self, context: KnownState<'_>) -> bool {
-        self.is_enabled() && !self.is_leaving && context.origins.has_peers()
+        self.is_enabled() && !self.has_stopped && context.origins.has_peers()
     }
 
     pub(super) fn schedule_retry(&mut self, row: RowRef, at: Option<Duration>) {

@@ -28,13 +28,12 @@ impl Replication {
         self.process_changed_rows(now);
         let rows = self.push_queue.len_with_deferred().saturating_sub(queued_before);
         if self.counters.is_rescanning() && (rows > 0 || !self.is_leaving) {
-            let slowdown =
-                self.origins
-                    .peer_addrs()
-                    .len()
-                    .min(if self.is_leaving { 1 } else { SLOWDOWN_MAX });
-            let pause = TIME_PER_ROW * (rows * slowdown) as u32;
-            let pause_min = SLICE_PAUSE_MIN * u32::from(!self.is_leaving);
+            let (slowdown_max, pause_min) = if self.is_leaving {
+                (1, Duration::ZERO)
+            } else {
+                (SLOWDOWN_MAX, SLICE_PAUSE_MIN)
+            };
+            let pause = TIME_PER_ROW * (rows * self.origins.peer_addrs().len().min(slowdown_max)) as u32;
             // Timers fire late, so the pause counts from the time at which this slice was due.
             self.next_rescan_slice_at = (self.next_rescan_slice_at + pause).max(now.monotonic + pause_min);
             // The tick would send the rows of many slices in one burst.
