@@ -112,7 +112,7 @@ impl Admission {
         };
         let state = &mut self.state;
         if let Some(earlier) = state.decision.windows.iter().map(|it| it.window.start).max() {
-            limiter.carry_stated_limits(charges, earlier, now.wall);
+            limiter.carry_stated_limits_in(table, charges, earlier, now.wall);
         }
         if let Some(plan) = &mut self.pool_plan {
             let stage = std::mem::replace(&mut self.stage, AdmissionStage::Start);

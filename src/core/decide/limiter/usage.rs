@@ -10,6 +10,7 @@ use weir_rules::{CompanionKind, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMilli
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision, Outcome, SyncAction, WindowState};
 use crate::decide::reservation::Reservation;
+use crate::decide::rules::compiled::RuleTable;
 use crate::decide::window_check::{WindowCheck, seconds_until};
 use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::lease::pool::Pool;
@@ -127,8 +128,18 @@ impl Limiter {
         if limit.is_none() && !self.counters.has_per_request_limits(now) {
             return;
         }
+        self.state_limit_in(&self.table.load(), index, key, limit, now);
+    }
+
+    fn state_limit_in(
+        &self,
+        table: &RuleTable,
+        index: usize,
+        key: KeyHash,
+        limit: Option<u64>,
+        now: UnixMillis,
+    ) {
         let charge = Charge::single_hit(index, key);
-        let table = self.table.load();
         for entry in table.windows(index).iter().filter(|entry| entry.has_refunds) {
             let row = self.row_key_for(entry, &charge, now);
             if entry.schedule.policy_at(row.window.start).mode != SyncMode::Bounded {
@@ -141,18 +152,28 @@ impl Limiter {
     /// waited calls this before it is decided again.
     #[doc(hidden)]
     pub fn carry_stated_limits(&self, charges: &[Charge], earlier: UnixMillis, now: UnixMillis) {
+        self.carry_stated_limits_in(&self.table.load(), charges, earlier, now);
+    }
+
+    pub(crate) fn carry_stated_limits_in(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        earlier: UnixMillis,
+        now: UnixMillis,
+    ) {
         if !self.counters.has_per_request_limits(earlier) {
             return;
         }
-        let table = self.table.load();
         for charge in charges {
             for entry in table.windows(charge.rule) {
-                let row = self.row_key_for(entry, charge, earlier);
                 if !entry.has_per_key_limits
-                    && !row.window.contains(now)
-                    && let Some(limit) = self.counters.per_request_limit(&row)
+                    && !entry.period.window_at(earlier).contains(now)
+                    && let Some(limit) = self
+                        .counters
+                        .per_request_limit(&self.row_key_for(entry, charge, earlier))
                 {
-                    self.state_limit(charge.rule, charge.key, Some(limit), now);
+                    self.state_limit_in(table, charge.rule, charge.key, Some(limit), now);
                 }
             }
         }
