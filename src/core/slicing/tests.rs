@@ -6,11 +6,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_rules::{GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode, UnixMillis};
+use weir_rules::{
+    FRAME_VERSION_NEWEST, GossipSendThresholds, Hits, KeyHash, Now, Rule, SyncMode, UnixMillis,
+};
 
 use crate::bounded::{Membership, ShareTable};
 use crate::decide::{Charge, Limiter, Outcome};
-use crate::gossip::codec::FRAME_VERSION;
 use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
 
@@ -78,7 +79,7 @@ impl Cluster {
                 index as u64,
             );
             replication.set_bounded(Arc::clone(&shares));
-            replication.set_frame_version(FRAME_VERSION);
+            replication.set_frame_version(FRAME_VERSION_NEWEST);
             replication.set_confirmation_patience(Duration::from_secs(1));
             Node {
                 limiter,
@@ -176,7 +177,11 @@ impl Cluster {
 
     /// Sends one request of each client to node 0.
     fn send_requests(&mut self, expected: Outcome) {
-        for client in 1..=CLIENTS {
+        self.send_requests_of(CLIENTS, expected);
+    }
+
+    fn send_requests_of(&mut self, clients: usize, expected: Outcome) {
+        for client in 1..=clients {
             let key = KeyHash((client as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
             let charge = Charge {
                 rule: 0,

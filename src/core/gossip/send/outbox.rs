@@ -276,6 +276,32 @@ mod tests {
     use crate::replica::Generation;
 
     #[test]
+    fn only_full_replies_pause_repairs_and_the_first_of_a_transfer_pauses_longest() {
+        let me = ReplicaId {
+            node: "a".parse().unwrap(),
+            generation: Generation(1),
+        };
+        let mut outbox = Outbox::new(me, &ReplicationConfig::default());
+        for (millis, frames, pause) in [
+            (5_000, 1, Duration::ZERO),
+            (5_000, REPLY_FRAMES_MAX, PAUSE_AFTER_FIRST_REPLY),
+            (5_100, REPLY_FRAMES_MAX, PAUSE_AFTER_FULL_REPLY),
+            (9_000, REPLY_FRAMES_MAX, PAUSE_AFTER_FIRST_REPLY),
+        ] {
+            let now = Now {
+                monotonic: Duration::from_millis(millis),
+                ..Now::default()
+            };
+            outbox.send_repairs(vec![Vec::new(); frames], ([127, 0, 0, 1], 1).into(), now);
+            assert_eq!(
+                outbox.repairs_ready_at().saturating_sub(now.monotonic),
+                pause,
+                "{millis}"
+            );
+        }
+    }
+
+    #[test]
     fn repair_yields_to_a_long_queue_and_frames_beyond_the_bound_are_counted() {
         let me = ReplicaId {
             node: "a".parse().unwrap(),
