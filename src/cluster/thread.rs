@@ -1,5 +1,6 @@
 //! Builds the tasks of the gossip thread, runs them, and reports how the thread ended.
 
+use std::collections::VecDeque;
 use std::io::BufReader;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -304,6 +305,7 @@ impl GossipThread {
             lease_health: channels.lease_health,
             next_status_at: Duration::ZERO,
             leave_reply: None,
+            postponed_frames: VecDeque::new(),
         };
         driver.apply_discovery_status();
         // Dropping the set aborts its remaining tasks when this function returns.

@@ -3,7 +3,7 @@
 //! Every wakeup runs one iteration in a fixed order, so that received counts are merged before local counts are sent. Request
 //! threads only ever set a flag and wake this loop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +39,11 @@ use crate::transport::socket::{Received, Receiver, Sender, Transport};
 const RECEIVE_BATCH_MAX: usize = 64;
 /// The longest time that replies wait for the rest of that batch, which is slow if its datagrams are full of new rows.
 const REPLY_DELAY_MAX: Duration = Duration::from_millis(1);
+/// The size from which a starting node handles a frame only when its socket is empty. Its peers' requests wait for its lease
+/// and token replies, which would otherwise queue behind the whole table.
+const BULK_FRAME_BYTES_MIN: usize = 400;
+/// Several repair replies. Further frames are handled at once.
+const POSTPONED_FRAMES_MAX: usize = 256;
 /// The maximum number of datagrams sent before the socket is read again, so that the receive buffer does not overflow during a
 /// burst to many peers.
 const SEND_BATCH_MAX: usize = 256;
@@ -78,6 +83,7 @@ pub(crate) struct Driver {
     pub(crate) client_sync_driver: ClientSyncDriver,
     pub(crate) transport: Arc<Transport>,
     pub(crate) receiver: Receiver,
+    pub(crate) postponed_frames: VecDeque<Vec<u8>>,
     pub(crate) sender: Sender,
     pub(crate) membership_inbox: mpsc::Sender<InboxMessage>,
     pub(crate) membership_commands: mpsc::Sender<MembershipCommand>,
@@ -220,15 +226,15 @@ impl Driver {
         for _ in 0..RECEIVE_BATCH_MAX {
             let now = self.clock.now();
             match self.receiver.receive(now.monotonic) {
+                Some(Received::Frame(frame))
+                    if frame.len() >= BULK_FRAME_BYTES_MIN
+                        && !self.readiness.is_ready()
+                        && self.postponed_frames.len() < POSTPONED_FRAMES_MAX =>
+                {
+                    self.postponed_frames.push_back(frame.to_vec());
+                }
                 Some(Received::Frame(frame)) => {
-                    if self.peers.handle_frame(|| codec::decode_sender(frame)) {
-                        self.replication.handle_membership(&self.peers.added(), now);
-                    }
-                    // Read the clock again. After a stall, `now` could be earlier than the frame's timestamp, so the sender's
-                    // clock would appear to be ahead.
-                    if let Err(error) = self.replication.handle_datagram(frame, self.clock.now()) {
-                        debug!(%error, "replication frame refused");
-                    }
+                    handle_frame(&mut self.replication, &mut self.peers, &self.clock, frame);
                 }
                 Some(Received::MembershipMessage(from, message)) if ClientSync::is_sync_message(&message) => {
                     self.client_sync_driver
@@ -245,7 +251,13 @@ impl Driver {
                     let _ = self.membership_commands.try_send(command);
                 }
                 Some(Received::Nothing) => {}
-                None => return false,
+                None => {
+                    let Some(frame) = self.postponed_frames.pop_front() else {
+                        return false;
+                    };
+                    self.send_datagram_batch().await;
+                    handle_frame(&mut self.replication, &mut self.peers, &self.clock, &frame);
+                }
             }
             if now.monotonic >= *send_at.get_or_insert(now.monotonic + REPLY_DELAY_MAX) {
                 send_at = None;
@@ -365,6 +377,17 @@ impl Driver {
                 let _ = reply.send(self.escrow.forget_node(&node, self.clock.now()));
             }
         }
+    }
+}
+
+fn handle_frame(replication: &mut Replication, peers: &mut PeerList, clock: &Clock, frame: &[u8]) {
+    // A time from before a stall could be earlier than the frame's timestamp, so the sender's clock would appear to be ahead.
+    let now = clock.now();
+    if peers.handle_frame(|| codec::decode_sender(frame)) {
+        replication.handle_membership(&peers.added(), now);
+    }
+    if let Err(error) = replication.handle_datagram(frame, now) {
+        debug!(%error, "replication frame refused");
     }
 }
 

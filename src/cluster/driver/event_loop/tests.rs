@@ -115,6 +115,7 @@ impl Harness {
             lease_health: Arc::default(),
             next_status_at: Duration::ZERO,
             leave_reply: None,
+            postponed_frames: VecDeque::new(),
         };
         Self {
             driver,
@@ -228,5 +229,36 @@ async fn a_loop_that_never_waits_still_reads_its_socket() {
             // Without an `await`, the runtime never learns that the socket is readable.
             assert!(!is_pending(std::pin::pin!(harness.driver.poll())));
         }
+    }
+}
+
+#[tokio::test]
+async fn small_frames_overtake_bulk_frames_only_on_a_starting_node() {
+    for (is_ready, handled_in_first_batch) in [(false, 1), (true, RECEIVE_BATCH_MAX as u64)] {
+        let [mut node, mut peer] = [(); 2].map(|()| Harness::new(None, SyncMode::Gossip));
+        if is_ready {
+            node.driver.poll().await;
+        }
+        assert_eq!(node.driver.readiness.is_ready(), is_ready);
+        for _ in 1..RECEIVE_BATCH_MAX {
+            peer.driver.sender.send_frame(&[node.address], &[0; 1_000]).await;
+        }
+        // The peer's own copy arrives after all frames for the node.
+        peer.driver
+            .sender
+            .send_frame(&[node.address, peer.address], &[0; 100])
+            .await;
+        peer.driver.receiver.readable().await;
+        // The frames are invalid, so each is refused when it is handled.
+        assert!(node.driver.receive_datagram_batch().await);
+        assert_eq!(
+            node.driver.replication.stats().frames_refused,
+            handled_in_first_batch
+        );
+        while node.driver.receive_datagram_batch().await {}
+        assert_eq!(
+            node.driver.replication.stats().frames_refused,
+            RECEIVE_BATCH_MAX as u64
+        );
     }
 }
