@@ -59,6 +59,11 @@ impl Leases {
         self.stall_detector.has_socket_backlog(now.monotonic)
     }
 
+    /// Returns whether this node is still reading the datagrams that arrived during a stall.
+    pub(crate) fn is_resuming(&self, now: Now) -> bool {
+        self.stall_detector.is_draining_socket(now.monotonic)
+    }
+
     pub(crate) fn has_recent_socket_backlog(&self, now: Now) -> bool {
         self.stall_detector.has_recent_socket_backlog(now.monotonic)
     }

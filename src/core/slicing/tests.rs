@@ -230,6 +230,19 @@ fn replicated_windows_are_processed_in_slices() {
 }
 
 #[test]
+fn a_stall_does_not_end_the_transfer_to_a_new_node() {
+    let (mut cluster, clients) = (Cluster::new("20/hour", SyncMode::Gossip), 20_000);
+    cluster.send_requests_of(clients, Outcome::Admitted);
+    cluster.run_for(1);
+    cluster.set_live(2, true);
+    cluster.step();
+    cluster.elapsed += Duration::from_secs(3);
+    cluster.nodes[2].socket.clear();
+    cluster.run_until(10, |nodes| nodes[2].replication.is_caught_up());
+    assert_eq!(cluster.nodes[2].replication.rows_of(&replica(0)), clients);
+}
+
+#[test]
 fn a_departure_releases_held_back_rows_in_slices() {
     let mut cluster = Cluster::new("1000/minute", SyncMode::Gossip);
     cluster.send_requests(Outcome::Admitted);

@@ -90,18 +90,26 @@ pub(crate) struct CatchUp {
     fewest_missing_versions: Option<Version>,
     progressed_at: Duration,
     is_done: bool,
+    has_caught_up_before: bool,
     /// Whether catching up ended because the missing versions did not arrive.
     has_timed_out: bool,
 }
 
 impl CatchUp {
-    /// Starts catching up after a stall. The peers are already known, so the first one that replies is sufficient.
-    pub(crate) fn after_stall(now: Duration) -> Self {
-        Self {
-            first_peer_seen_at: Some(now.saturating_sub(PEER_DISCOVERY_TIME_MIN)),
+    /// Catches up anew. The first peer that replies is sufficient, unless this node is still starting.
+    pub(crate) fn restart_after_stall(&mut self, now: Duration) {
+        let has_caught_up_before = self.has_caught_up_before || self.is_done;
+        let first_peer_seen_at = if has_caught_up_before {
+            now.saturating_sub(PEER_DISCOVERY_TIME_MIN)
+        } else {
+            now
+        };
+        *self = Self {
+            first_peer_seen_at: Some(first_peer_seen_at),
             progressed_at: now,
+            has_caught_up_before,
             ..Self::default()
-        }
+        };
     }
 
     /// Returns whether catching up has ended.
@@ -168,6 +176,7 @@ impl CatchUp {
         }
         *self = Self {
             first_peer_seen_at: has_peers.then_some(now),
+            has_caught_up_before: self.has_caught_up_before,
             progressed_at: now,
             ..Self::default()
         };
@@ -295,6 +304,22 @@ mod tests {
         assert!((0..6).all(|_| !joiner.tick()));
         joiner.receive_delta("c", 0, 5);
         assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
+    }
+
+    #[test]
+    fn after_a_stall_one_digest_suffices_only_if_the_node_has_caught_up_before() {
+        let mut joiner = JoiningNode::new();
+        for has_caught_up_before in [false, true] {
+            for _ in 0..2 {
+                joiner.now += Duration::from_secs(1);
+                joiner.catch_up.restart_after_stall(joiner.now);
+            }
+            joiner
+                .catch_up
+                .handle_digest(&build_replica_id("b"), &build_digest_page(&[]));
+            assert_eq!(joiner.tick(), has_caught_up_before);
+            assert!((0..5).any(|_| joiner.tick()) && !joiner.catch_up.has_timed_out());
+        }
     }
 
     #[test]

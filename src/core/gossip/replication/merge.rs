@@ -25,7 +25,7 @@ impl Replication {
             }
             self.continue_repair(now);
         }
-        self.catch_up.check(&self.origins, &self.logs, now.monotonic);
+        self.check_catch_up(now);
     }
 
     /// Merges the rows of a delta, and claims its interval once all earlier versions are held. Returns whether the delta was

@@ -242,7 +242,7 @@ impl Replication {
         let reaction = leases.handle_gossip_iteration(known, status, now);
         leases.follow_clock(known.counters, turn.backward_step, now);
         if reaction.must_catch_up {
-            self.catch_up = CatchUp::after_stall(now.monotonic);
+            self.catch_up.restart_after_stall(now.monotonic);
             self.next_tick_at = now.monotonic;
         }
         match (self.is_in_touch(), has_peers) {

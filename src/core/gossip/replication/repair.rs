@@ -26,7 +26,7 @@ impl Replication {
         now: Now,
     ) {
         self.catch_up.handle_digest(sender, digest);
-        self.catch_up.check(&self.origins, &self.logs, now.monotonic);
+        self.check_catch_up(now);
         let live = |peer: &OriginIndex| self.origins.get(*peer).is_some_and(Origin::is_live);
         let Some(peer) = peer.filter(live) else {
             return;
@@ -48,6 +48,13 @@ impl Replication {
         {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
             self.send_digest_pages(peer, &pages, now);
+        }
+    }
+
+    /// Ends catching up if nothing is missing. Right after a stall, the claims of peers may still be unread.
+    pub(super) fn check_catch_up(&mut self, now: Now) {
+        if !self.leases.is_resuming(now) {
+            self.catch_up.check(&self.origins, &self.logs, now.monotonic);
         }
     }
 

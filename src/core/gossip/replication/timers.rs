@@ -29,8 +29,10 @@ impl Replication {
         self.push_queue.enqueue_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty_rows(now);
         self.publish_push_batching_flag(now);
-        self.catch_up
-            .handle_tick(&self.origins, &self.logs, now.monotonic);
+        if !self.leases.is_resuming(now) {
+            self.catch_up
+                .handle_tick(&self.origins, &self.logs, now.monotonic);
+        }
         self.exchange_digests(now);
         self.retry_rejected_rows(&maintained, now);
         self.logs.handle_tick(&maintained, &self.rows);
