@@ -155,26 +155,32 @@ impl Pools {
             if pools >= SLICE_ROWS {
                 return Some(index);
             }
-            self.update_shard(shard, |_, entry| {
-                pools += 1;
+            pools += self.update_shard(shard, |_, entry| {
                 entry.pool.handle_sharing_change(self.sharing(entry.is_gossip));
             });
         }
         None
     }
 
+    /// Updates every pool after a change of the rules. Not for the gossip thread.
     fn update_all(&self, mut update: impl FnMut(PoolKey, &mut ShardEntry)) {
         for shard in &self.shards {
-            self.update_shard(shard, &mut update);
+            if self.update_shard(shard, &mut update) >= SLICE_ROWS {
+                // On a busy host, this thread would otherwise lose its core while requests wait for its lock.
+                std::thread::yield_now();
+            }
         }
     }
 
-    fn update_shard(&self, shard: &Mutex<Shard>, mut update: impl FnMut(PoolKey, &mut ShardEntry)) {
-        for (key, entry) in &mut lock(shard).pools {
+    /// Returns the number of pools that were updated.
+    fn update_shard(&self, shard: &Mutex<Shard>, mut update: impl FnMut(PoolKey, &mut ShardEntry)) -> usize {
+        let pools = &mut lock(shard).pools;
+        for (key, entry) in &mut *pools {
             count_access();
             update(*key, entry);
             self.queue_report(*key, entry);
         }
+        pools.len()
     }
 
     /// Applies changed rules to the pools that are in use. `limit_of` returns `None` if a limit is gone.
@@ -245,7 +251,9 @@ impl Pools {
 
     /// Gives up the unused slots and tokens of all held leases, and the grants in transit.
     pub(crate) fn reset_held_leases(&self) {
-        self.update_all(|_, entry| entry.pool.reset_held_lease());
+        for shard in &self.shards {
+            self.update_shard(shard, |_, entry| entry.pool.reset_held_lease());
+        }
     }
 
     pub(crate) fn has_urgent_reports(&self) -> bool {
