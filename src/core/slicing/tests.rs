@@ -326,6 +326,33 @@ fn buckets_are_processed_in_slices() {
 }
 
 #[test]
+fn levels_for_a_new_rate_reach_peers_evenly() {
+    let mut cluster = Cluster::new("20/hour burst 20", SyncMode::Gossip);
+    let clients = 10_000;
+    cluster.send_requests_of(clients, Outcome::Admitted);
+    cluster.run_for(6);
+    for node in &cluster.nodes {
+        node.limiter.set_rules(rules("40/hour burst 20"), START);
+    }
+    let received = |cluster: &Cluster| cluster.nodes[1].replication.rows_of(&replica(0));
+    let rows_per_millisecond = Vec::from_iter((0..5_000).map(|_| {
+        let before = received(&cluster);
+        cluster.step();
+        received(&cluster) - before
+    }));
+    assert!(
+        rows_per_millisecond.iter().sum::<usize>() >= clients,
+        "{rows_per_millisecond:?}"
+    );
+    assert!(
+        rows_per_millisecond
+            .iter()
+            .all(|rows| *rows < super::SLICE_ROWS / 2),
+        "{rows_per_millisecond:?}"
+    );
+}
+
+#[test]
 fn bounded_rows_with_transfers_are_processed_in_slices() {
     let mut cluster = Cluster::new("20/minute", SyncMode::Bounded);
     cluster.send_requests(Outcome::Denied { window: 0 });

@@ -274,22 +274,24 @@ impl Replication {
         transfers.retry_token_requests(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_timeout(known, now);
+        let next_levels_at = if self.is_caught_up() {
+            self.leases.sweep_levels(&self.counters, now)
+        } else {
+            None
+        };
         self.flush_urgent_rows(now);
         self.flush_token_transfers(now);
         self.request_missing_ranges(now);
         self.continue_repair(now);
         self.answer_deferred_digests(now);
-        self.sweep_ended_rows(now);
+        self.next_sweep_at = self.sweep_ended_rows(now).or(next_levels_at);
         self.logs.continue_work(&mut self.rows);
-        let is_tick = now.monotonic >= self.next_tick_at;
-        if is_tick {
+        if now.monotonic >= self.next_tick_at {
             self.tick(now);
             self.flush_token_transfers(now);
         } else if self.has_unfinished_push {
             self.flush_dirty_rows(now);
         }
-        self.has_unfinished_work |=
-            self.is_caught_up() && self.leases.sweep_levels(&self.counters, is_tick, now);
     }
 
     /// Starts leaving the cluster: pushes all unsent rows, including held-back ones, and stops requesting and granting tokens.

@@ -9,11 +9,9 @@ use weir_rules::Now;
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin};
-use crate::slicing::{SLICE_ROWS, SLICE_SLOTS};
+use crate::slicing::{SLICE_ROWS, SLICE_SLOTS, SWEEP_SLICE_INTERVAL};
 use crate::table::capacity_loss::CapacityLoss;
 
-/// The longest time between two slices of a sweep. Nothing waits for a sweep, so it leaves most of a core to requests.
-const SWEEP_SLICE_INTERVAL: Duration = Duration::from_millis(5);
 /// The tick interval while leaving, at which peers are asked how much of the local log they hold.
 const LEAVING_TICK_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -90,8 +88,9 @@ impl Replication {
         }
     }
 
-    /// Queues the unsent hits of ended windows, and removes the rows whose grace period is over, one slice at a time.
-    pub(super) fn sweep_ended_rows(&mut self, now: Now) {
+    /// Queues the unsent hits of ended windows, and removes the rows whose grace period is over, one slice at a time. Returns
+    /// when to continue.
+    pub(super) fn sweep_ended_rows(&mut self, now: Now) -> Option<Duration> {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
         for row in self.rows.take_ended_rows(now.wall, SLICE_ROWS) {
@@ -118,11 +117,11 @@ impl Replication {
         }
         self.drop_future_rows(now);
         let has_more = self.rows.has_rows_to_sweep(now.wall, expired, is_retained);
-        self.next_sweep_at = has_more.then(|| now.monotonic + SWEEP_SLICE_INTERVAL);
         if !has_more {
             self.audit.retain_rules(|rule| counters.has_rule(rule));
             self.audit.update_report(expired);
         }
+        has_more.then(|| now.monotonic + SWEEP_SLICE_INTERVAL)
     }
 
     /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.

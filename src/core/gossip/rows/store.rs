@@ -7,14 +7,14 @@ use weir_rules::UnixMillis;
 use super::arena::RowArena;
 use super::row::RowReplicationState;
 use crate::gossip::log::version_log::LogEntry;
-use crate::slicing::count_access;
+use crate::slicing::{ChunkedVec, count_access};
 use crate::table::RowRef;
 
 /// The replication state of all rows, indexed by slot and by the end of their window.
 #[derive(Debug, Default)]
 pub(crate) struct RowStore {
     /// For each slot, the arena index of its state plus one, or zero if it has none.
-    arena_indices: Vec<u32>,
+    arena_indices: ChunkedVec<u32>,
     states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
     removed_row_count: u64,
@@ -23,7 +23,7 @@ pub(crate) struct RowStore {
 /// The rows of all windows that end together.
 #[derive(Debug, Default)]
 struct WindowRows {
-    slots: Vec<u32>,
+    slots: ChunkedVec<u32>,
     /// The number of leading slots that were processed since the window ended.
     visited_slot_count: usize,
 }
@@ -82,8 +82,8 @@ impl RowStore {
         }
         fresh.index_in_window = self.add_to_window(row, window_end);
         let at = row.slot as usize;
-        if at >= self.arena_indices.len() {
-            self.arena_indices.resize(at + 1, 0);
+        while at >= self.arena_indices.len() {
+            self.arena_indices.push(0);
         }
         let index = self.states.insert(fresh);
         if let Some(stored) = self.arena_indices.get_mut(at) {
@@ -118,8 +118,11 @@ impl RowStore {
         // A visited row is replaced by another visited row, so that those stay in front.
         rows.visited_slot_count -= usize::from(index < rows.visited_slot_count);
         let gap = index.max(rows.visited_slot_count);
-        rows.slots.swap(index, gap);
-        rows.slots.swap_remove(gap);
+        *rows.slots.get_mut(index)? = *rows.slots.get(gap)?;
+        let last = rows.slots.pop()?;
+        if let Some(slot) = rows.slots.get_mut(gap) {
+            *slot = last;
+        }
         let moved = [index, gap].map(|index| Some((*rows.slots.get(index)?, index as u32)));
         if rows.slots.is_empty() {
             self.windows.remove(&window_end);
@@ -150,7 +153,7 @@ impl RowStore {
         for (_, rows) in self.windows.range_mut(..=now) {
             let from = rows.visited_slot_count;
             rows.visited_slot_count = rows.slots.len().min(from + max - ended.len());
-            ended.extend_from_slice(&rows.slots[from..rows.visited_slot_count]);
+            ended.extend((from..rows.visited_slot_count).filter_map(|index| rows.slots.get(index).copied()));
         }
         self.rows_in(ended.iter())
     }

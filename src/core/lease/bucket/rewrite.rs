@@ -9,7 +9,7 @@ use crate::counters::Counters;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::Leases;
-use crate::slicing::SLICE_POOLS;
+use crate::slicing::{SLICE_POOLS, SWEEP_SLICE_INTERVAL};
 use crate::table::RowView;
 use crate::table::bucket_level::CLOCK_JITTER;
 use crate::table::register::Registers;
@@ -18,8 +18,6 @@ use crate::table::register::Registers;
 const SWEEP_DELAY: Duration = Duration::from_millis(250);
 /// The time in which a starting node finds its peers, whose levels are newer than its snapshot.
 pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
-/// Bounds the work of one tick. At the default tick, a million rows take 100 s.
-const SLOTS_PER_TICK: u32 = 16 * SLICE_POOLS as u32;
 
 /// The rewrites of levels that are due.
 #[derive(Default)]
@@ -31,24 +29,18 @@ pub(crate) struct LevelRewrites {
     clock_leads: BTreeMap<OriginIndex, Duration>,
 }
 
-/// An incremental pass over the counter table that converts levels to this node's rates.
+/// An incremental pass over the counter table that converts levels to this node's rates. A million rows take about 100 s.
 #[derive(Default)]
 struct Sweep {
-    starts_at: Duration,
+    next_slice_at: Duration,
     next_slot: u32,
     is_done: bool,
-}
-
-impl Sweep {
-    fn awaits_tick(&self) -> bool {
-        self.next_slot.is_multiple_of(SLOTS_PER_TICK)
-    }
 }
 
 impl LevelRewrites {
     pub(crate) fn restart_sweep(&mut self, now: Now) {
         self.sweep = Sweep {
-            starts_at: now.monotonic + SWEEP_DELAY,
+            next_slice_at: now.monotonic + SWEEP_DELAY,
             ..Sweep::default()
         };
     }
@@ -139,16 +131,16 @@ impl Leases {
         }
     }
 
-    /// Converts some of the levels that this node owns to its own rates. Call it after catching up. Returns whether more
-    /// slices are due before the next tick.
-    pub(crate) fn sweep_levels(&mut self, counters: &Counters, is_tick: bool, now: Now) -> bool {
+    /// Converts a slice of the levels that this node owns to its own rates. Call it after catching up. Returns when to continue.
+    pub(crate) fn sweep_levels(&mut self, counters: &Counters, now: Now) -> Option<Duration> {
         let sweep = &mut self.level_rewrites.sweep;
         let shapes = &self.pools.bucket_shapes;
-        let has_current_levels = now.monotonic >= sweep.starts_at
-            && !counters.pools().is_discovering_peers()
-            && self.stall_detector.is_running();
-        if sweep.is_done || shapes.is_empty() || !has_current_levels || !is_tick && sweep.awaits_tick() {
-            return false;
+        let has_current_levels = !counters.pools().is_discovering_peers() && self.stall_detector.is_running();
+        if sweep.is_done || shapes.is_empty() || !has_current_levels {
+            return None;
+        }
+        if now.monotonic < sweep.next_slice_at {
+            return Some(sweep.next_slice_at);
         }
         let mut levels = Vec::new();
         let next = counters.visit_slot_range(sweep.next_slot, SLICE_POOLS as u32, |_, row| {
@@ -156,12 +148,15 @@ impl Leases {
         });
         sweep.is_done = next.is_none();
         sweep.next_slot = next.unwrap_or(0);
+        sweep.next_slice_at = now.monotonic + SWEEP_SLICE_INTERVAL;
         for (key, bucket) in levels {
             if !bucket.is_shared_with_peers(counters) || self.peers.arbiter(key.key) == LOCAL {
                 let registers = Registers::for_pool(counters, key, bucket.mode);
                 let mut balance = registers.load_balance(bucket.shape, now.wall);
                 if balance.needs_new_epoch {
                     registers.save_balance(&mut balance, bucket.shape, Duration::ZERO, now.wall);
+                    // At the tick, every peer would merge the levels of many slices at once.
+                    self.pools.must_push_bucket_levels = true;
                 } else if registers.has_unlabeled_level(now.wall) {
                     // After a change of the rate, the meaning of a level of 0.5.0 would be lost.
                     let scale = bucket.shape.level_scale();
@@ -169,6 +164,6 @@ impl Leases {
                 }
             }
         }
-        !sweep.awaits_tick()
+        Some(sweep.next_slice_at)
     }
 }
