@@ -28,6 +28,8 @@ const ACTIVE_RANGE_LEN_MIN: u32 = 2048;
 /// The maximum number of probes in a search for a vacant slot. At most four fifths of the slots are taken, so about one search
 /// in 10^12 fails.
 const VACANT_SLOT_PROBES_MAX: u32 = 128;
+/// The multiplier of the 128-bit linear congruential generator in PCG (O'Neill, 2014).
+const PROBE_MULTIPLIER: u128 = 0x2360_ed05_1fc6_5da4_4385_df64_9fcc_f645;
 
 /// The last rows before the range doubles each map this many of its new slots. Otherwise, the first few rows afterward would
 /// make the kernel clear all new huge pages at once.
@@ -124,10 +126,12 @@ impl SlotArray {
     #[expect(clippy::cast_possible_truncation, reason = "mixes the fingerprint")]
     pub(crate) fn claim_vacant_slot(&self, fingerprint: u128) -> Option<u32> {
         let [home, second_home] = self.home_slots(fingerprint);
-        let stride = (fingerprint >> 16) as u32 | 1;
-        let range = self.in_use();
-        let scattered =
-            (1..VACANT_SLOT_PROBES_MAX).map(|step| home.wrapping_add(step.wrapping_mul(stride)) % range);
+        let (range, mut state) = (u128::from(self.in_use()), fingerprint);
+        // With a fixed stride, a few fingerprints would probe only the first slots, which are nearly all taken.
+        let scattered = (1..VACANT_SLOT_PROBES_MAX).map(|_| {
+            state = state.wrapping_mul(PROBE_MULTIPLIER).wrapping_add(1);
+            (((state >> 64) * range) >> 64) as u32
+        });
         let homes = [home, home + 1, second_home, second_home + 1];
         let mut slots = homes.into_iter().chain(scattered);
         slots.find(|slot| self[*slot].try_claim())
@@ -164,5 +168,21 @@ impl Index<u32> for SlotArray {
     fn index(&self, slot: u32) -> &Slot {
         count_access();
         &self.slots[slot as usize]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_whose_homes_are_in_a_full_region_find_slots_elsewhere() {
+        let slots = SlotArray::new(1_000);
+        assert!((0..slots.in_use() / 2).all(|slot| slots[slot].try_claim()));
+        for low_bits in 0..300 {
+            let fingerprint = u128::MAX << 96 | low_bits << 16;
+            assert_eq!(slots.home_slots(fingerprint), [0, 0]);
+            assert!(slots.claim_vacant_slot(fingerprint).is_some(), "{low_bits}");
+        }
     }
 }
