@@ -74,7 +74,7 @@ def measure_table(table: Table, args: argparse.Namespace) -> Iterator[Result]:
     fill_seconds = table.counters / FILLED_PER_SECOND
     if events := [event for name, event in EVENTS.items() if name in args.events]:
         results = measure(table, events, args.seconds)
-        fill_seconds = 1.1 * results[0].event.seconds
+        fill_seconds = max(fill_seconds, 1.1 * results[0].event.seconds)
         yield from results
     if "window" in args.events and table.kind.has_windows:
         period = args.window_seconds or math.ceil(fill_seconds) + 3
