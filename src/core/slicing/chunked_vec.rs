@@ -4,7 +4,7 @@ const CHUNK_LEN: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct ChunkedVec<T> {
-    /// None is empty, and all except the last are full.
+    /// No chunk is empty, and all except the last are full.
     chunks: Vec<Vec<T>>,
 }
 

@@ -96,7 +96,7 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
-    /// Catches up anew. The first peer that replies is sufficient, unless this node is still starting.
+    /// Restarts catching up. The first peer that replies is sufficient, unless this node is still starting.
     pub(crate) fn restart_after_stall(&mut self, now: Duration) {
         let has_caught_up_before = self.has_caught_up_before || self.is_done;
         let first_peer_seen_at = if has_caught_up_before {
