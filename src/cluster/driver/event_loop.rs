@@ -39,7 +39,7 @@ use crate::transport::socket::{Received, Receiver, Sender, Transport};
 const RECEIVE_BATCH_MAX: usize = 64;
 /// The longest time that replies wait for the rest of that batch, which is slow if its datagrams are full of new rows.
 const REPLY_DELAY_MAX: Duration = Duration::from_millis(1);
-/// The size from which a starting node handles a frame only when its socket is empty. Its peers' requests wait for its lease
+/// The size from which a starting node postpones a frame until its socket is empty. Its peers' requests wait for its lease
 /// and token replies, which would otherwise queue behind the whole table.
 const BULK_FRAME_BYTES_MIN: usize = 400;
 /// Several repair replies. Further frames are handled at once.
@@ -263,6 +263,10 @@ impl Driver {
                 send_at = None;
                 self.send_datagram_batch().await;
             }
+        }
+        // The socket of an overloaded node is never empty.
+        if let Some(frame) = self.postponed_frames.pop_front() {
+            handle_frame(&mut self.replication, &mut self.peers, &self.clock, &frame);
         }
         true
     }

@@ -3,6 +3,8 @@
 //! A ledger is valid only while its node is the one arbiter of the key. A node therefore drops the ledgers of the keys that
 //! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
 
+use std::time::Duration;
+
 use weir_rules::Now;
 
 use super::peers::stall::{GossipStatus, StallActions};
@@ -59,9 +61,9 @@ impl Leases {
         self.stall_detector.has_socket_backlog(now.monotonic)
     }
 
-    /// Returns whether this node is still reading the datagrams that arrived during a stall.
-    pub(crate) fn is_resuming(&self, now: Now) -> bool {
-        self.stall_detector.is_draining_socket(now.monotonic)
+    /// Returns the monotonic time without this node's stalls.
+    pub(crate) fn running_time(&self, now: Now) -> Duration {
+        self.stall_detector.running_time(now.monotonic)
     }
 
     pub(crate) fn has_recent_socket_backlog(&self, now: Now) -> bool {

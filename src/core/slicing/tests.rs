@@ -243,6 +243,28 @@ fn a_stall_does_not_end_the_transfer_to_a_new_node() {
 }
 
 #[test]
+fn a_new_node_that_keeps_stalling_catches_up() {
+    for (stall_millis, running_millis) in [(200, 1), (600, 1), (600, 20), (3_000, 100)] {
+        let (mut cluster, clients) = (Cluster::new("20/hour", SyncMode::Gossip), 5_000);
+        cluster.send_requests_of(clients, Outcome::Admitted);
+        cluster.run_for(1);
+        cluster.set_live(2, true);
+        let has_caught_up = (0..30).any(|_| {
+            cluster.elapsed += Duration::from_millis(stall_millis);
+            (0..running_millis).any(|_| {
+                cluster.step();
+                cluster.nodes[2].replication.is_caught_up()
+            })
+        });
+        assert!(
+            has_caught_up,
+            "stalls of {stall_millis} ms, {running_millis} ms apart"
+        );
+        assert_eq!(cluster.nodes[2].replication.rows_of(&replica(0)), clients);
+    }
+}
+
+#[test]
 fn a_departure_releases_held_back_rows_in_slices() {
     let mut cluster = Cluster::new("1000/minute", SyncMode::Gossip);
     cluster.send_requests(Outcome::Admitted);

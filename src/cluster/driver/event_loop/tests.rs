@@ -234,7 +234,8 @@ async fn a_loop_that_never_waits_still_reads_its_socket() {
 
 #[tokio::test]
 async fn small_frames_overtake_bulk_frames_only_on_a_starting_node() {
-    for (is_ready, handled_in_first_batch) in [(false, 1), (true, RECEIVE_BATCH_MAX as u64)] {
+    // A starting node handles the small frame, and one bulk frame at the end of the batch.
+    for (is_ready, handled_in_first_batch) in [(false, 2), (true, RECEIVE_BATCH_MAX as u64)] {
         let [mut node, mut peer] = [(); 2].map(|()| Harness::new(None, SyncMode::Gossip));
         if is_ready {
             node.driver.poll().await;

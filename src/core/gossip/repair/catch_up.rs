@@ -1,5 +1,7 @@
 //! Decides when a starting node has caught up. The node has caught up when it holds all log versions in the digests of its
 //! first peers, except for versions that no node can supply any more.
+//!
+//! All times exclude the stalls of this node, so that a stall does not use up a wait.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -91,16 +93,20 @@ pub(crate) struct CatchUp {
     progressed_at: Duration,
     is_done: bool,
     has_caught_up_before: bool,
+    has_restarted: bool,
     /// Whether catching up ended because the missing versions did not arrive.
     has_timed_out: bool,
 }
 
 impl CatchUp {
-    /// Restarts catching up. The first peer that replies is sufficient, unless this node is still starting.
+    /// Restarts catching up. The first peer that replies is sufficient, unless this node is still starting. A starting
+    /// node restarts only once: on an overloaded host, it would otherwise never become ready.
     pub(crate) fn restart_after_stall(&mut self, now: Duration) {
         let has_caught_up_before = self.has_caught_up_before || self.is_done;
         let first_peer_seen_at = if has_caught_up_before {
             now.saturating_sub(PEER_DISCOVERY_TIME_MIN)
+        } else if self.has_restarted {
+            return;
         } else {
             now
         };
@@ -108,6 +114,7 @@ impl CatchUp {
             first_peer_seen_at: Some(first_peer_seen_at),
             progressed_at: now,
             has_caught_up_before,
+            has_restarted: true,
             ..Self::default()
         };
     }
@@ -311,7 +318,7 @@ mod tests {
         let mut joiner = JoiningNode::new();
         for has_caught_up_before in [false, true] {
             for _ in 0..2 {
-                joiner.now += Duration::from_secs(1);
+                joiner.now += crate::gossip::heartbeat::STALL_THRESHOLD;
                 joiner.catch_up.restart_after_stall(joiner.now);
             }
             joiner

@@ -146,7 +146,7 @@ impl Replication {
             self.abandoned_hold_scan.schedule(now);
         }
         self.catch_up
-            .handle_membership(self.origins.has_peers(), now.monotonic);
+            .handle_membership(self.origins.has_peers(), self.leases.running_time(now));
         let (transfers, known) = self.borrow_transfers();
         transfers.discard_empty_replies(known, &diff.joined);
         self.send_digests_to_joiners(diff.joined, now);
@@ -242,7 +242,7 @@ impl Replication {
         let reaction = leases.handle_gossip_iteration(known, status, now);
         leases.follow_clock(known.counters, turn.backward_step, now);
         if reaction.must_catch_up {
-            self.catch_up.restart_after_stall(now.monotonic);
+            self.catch_up.restart_after_stall(self.leases.running_time(now));
             self.next_tick_at = now.monotonic;
         }
         match (self.is_in_touch(), has_peers) {

@@ -51,11 +51,10 @@ impl Replication {
         }
     }
 
-    /// Ends catching up if nothing is missing. Right after a stall, the claims of peers may still be unread.
+    /// Ends catching up if nothing is missing.
     pub(super) fn check_catch_up(&mut self, now: Now) {
-        if !self.leases.is_resuming(now) {
-            self.catch_up.check(&self.origins, &self.logs, now.monotonic);
-        }
+        self.catch_up
+            .check(&self.origins, &self.logs, self.leases.running_time(now));
     }
 
     fn reply_to_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {

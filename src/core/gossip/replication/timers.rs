@@ -27,10 +27,8 @@ impl Replication {
         self.push_queue.enqueue_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty_rows(now);
         self.publish_push_batching_flag(now);
-        if !self.leases.is_resuming(now) {
-            self.catch_up
-                .handle_tick(&self.origins, &self.logs, now.monotonic);
-        }
+        self.catch_up
+            .handle_tick(&self.origins, &self.logs, self.leases.running_time(now));
         self.exchange_digests(now);
         self.retry_rejected_rows(&maintained, now);
         self.logs.handle_tick(&maintained, &self.rows);

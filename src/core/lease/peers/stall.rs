@@ -42,6 +42,8 @@ pub(crate) struct StallDetector {
     last_iteration_at: Option<Now>,
     /// The time at which a long stall ended. Cleared once this node has caught up.
     resumed_at: Option<Duration>,
+    /// The total time by which gaps between iterations have exceeded [`STALL_THRESHOLD`].
+    stalled_time: Duration,
     socket_drained_at: Duration,
     phase: StallPhase,
     /// Whether peers may have written off this node's leases during the stall.
@@ -94,6 +96,7 @@ impl StallDetector {
         time: Now,
     ) -> StallActions {
         let mut reaction = StallActions::default();
+        self.stalled_time = time.monotonic - self.running_time(time.monotonic);
         let (now, last) = (time.monotonic, self.last_iteration_at.replace(time));
         // The monotonic clock stops while the machine is suspended.
         let gap = last.map_or(Duration::ZERO, |last| {
@@ -148,9 +151,20 @@ impl StallDetector {
         }
         // After a long stall, membership can declare all peers dead until this node has read their heartbeats.
         if !status.has_peers && self.is_running() {
-            *self = Self::default();
+            *self = Self {
+                stalled_time: self.stalled_time,
+                ..Self::default()
+            };
         }
         reaction
+    }
+
+    /// Converts `now` to a clock on which a stall takes only [`STALL_THRESHOLD`].
+    pub(crate) fn running_time(&self, now: Duration) -> Duration {
+        let stall_began_at = self
+            .last_iteration_at
+            .map_or(now, |last| last.monotonic + STALL_THRESHOLD);
+        now.min(stall_began_at).saturating_sub(self.stalled_time)
     }
 
     fn mark_lagging(&mut self, now: Duration) {
