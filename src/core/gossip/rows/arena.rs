@@ -8,7 +8,6 @@ use crate::slicing::ChunkedVec;
 pub(crate) struct RowArena {
     states: ChunkedVec<RowReplicationState>,
     vacant_indices: ChunkedVec<u32>,
-    len: usize,
     /// The chunks of a past peak, which [`RowArena::free_unused_chunk`] frees.
     unused_chunks: Vec<Vec<RowReplicationState>>,
 }
@@ -16,7 +15,7 @@ pub(crate) struct RowArena {
 impl RowArena {
     /// Returns the number of stored states.
     pub(crate) fn len(&self) -> usize {
-        self.len
+        self.states.len() - self.vacant_indices.len()
     }
 
     pub(crate) fn get(&self, index: u32) -> Option<&RowReplicationState> {
@@ -29,7 +28,6 @@ impl RowArena {
 
     /// Stores `state` and returns its index.
     pub(crate) fn insert(&mut self, state: RowReplicationState) -> u32 {
-        self.len += 1;
         if let Some(index) = self.vacant_indices.pop() {
             if let Some(vacancy) = self.get_mut(index) {
                 *vacancy = state;
@@ -44,8 +42,7 @@ impl RowArena {
     pub(crate) fn remove(&mut self, index: u32) -> Option<RowReplicationState> {
         let state = std::mem::take(self.get_mut(index)?);
         self.vacant_indices.push(index);
-        self.len -= 1;
-        if self.len == 0 {
+        if self.len() == 0 {
             self.unused_chunks.extend(self.states.take_chunks());
             self.vacant_indices = ChunkedVec::default();
         }

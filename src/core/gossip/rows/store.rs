@@ -10,11 +10,13 @@ use crate::gossip::log::version_log::LogEntry;
 use crate::slicing::{ChunkedVec, count_access};
 use crate::table::RowRef;
 
+const PAGE_SLOTS: usize = 1024;
+
 /// The replication state of all rows, indexed by slot and by the end of their window.
 #[derive(Debug, Default)]
 pub(crate) struct RowStore {
-    /// For each slot, the arena index of its state plus one, or zero if it has none.
-    arena_indices: ChunkedVec<u32>,
+    /// For each slot, the arena index of its state plus one, or zero if it has none. A page is empty until its first use.
+    arena_index_pages: Vec<Vec<u32>>,
     states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
     removed_row_count: u64,
@@ -66,7 +68,15 @@ impl RowStore {
 
     fn state_index(&self, slot: u32) -> Option<u32> {
         count_access();
-        self.arena_indices.get(slot as usize)?.checked_sub(1)
+        let page = self.arena_index_pages.get(slot as usize / PAGE_SLOTS)?;
+        page.get(slot as usize % PAGE_SLOTS)?.checked_sub(1)
+    }
+
+    fn set_state_index(&mut self, slot: u32, index: Option<u32>) {
+        let (pages, page) = (&mut self.arena_index_pages, slot as usize / PAGE_SLOTS);
+        pages.resize_with(pages.len().max(page + 1), Vec::new);
+        pages[page].resize(PAGE_SLOTS, 0);
+        pages[page][slot as usize % PAGE_SLOTS] = index.map_or(0, |index| index + 1);
     }
 
     /// Creates the state of `row` if it has none. Returns the state of the row that it replaces in its slot, if any.
@@ -81,14 +91,8 @@ impl RowStore {
             return Some(std::mem::replace(self.get_mut(old)?, fresh));
         }
         fresh.index_in_window = self.add_to_window(row, window_end);
-        let at = row.slot as usize;
-        while at >= self.arena_indices.len() {
-            self.arena_indices.push(0);
-        }
         let index = self.states.insert(fresh);
-        if let Some(stored) = self.arena_indices.get_mut(at) {
-            *stored = index + 1;
-        }
+        self.set_state_index(row.slot, Some(index));
         None
     }
 
@@ -137,7 +141,7 @@ impl RowStore {
     pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowReplicationState> {
         self.remove_from_window(row)?;
         let old = self.states.remove(self.state_index(row.slot)?)?;
-        *self.arena_indices.get_mut(row.slot as usize)? = 0;
+        self.set_state_index(row.slot, None);
         self.removed_row_count += 1;
         Some(old)
     }
@@ -206,6 +210,7 @@ mod tests {
             // The end of each row's window, and whether the row was visited.
             let mut model: BTreeMap<RowRef, (UnixMillis, bool)> = BTreeMap::new();
             for (action, slot, epoch, end) in steps {
+                let slot = slot * PAGE_SLOTS as u32 / 4;
                 let (row, end) = (RowRef { slot, epoch }, UnixMillis(end));
                 match action {
                     0 | 1 => {
