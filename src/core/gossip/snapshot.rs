@@ -4,7 +4,6 @@
 //! merge by maximum, so any node may import a snapshot at any later time, any number of times. Importing a snapshot restores no
 //! tokens of bounded mode: a stopped replica's tokens were either lost or handed to its successor.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weir_rules::{RuleId, UnixMillis};
@@ -13,6 +12,7 @@ use super::codec::DeltaRow;
 use super::log::version_log::OriginIndex;
 use super::status::StateView;
 use crate::replica::ReplicaId;
+use crate::slicing::{ShardCursor, ShardKey, ShardedMap};
 use crate::table::RowRef;
 
 /// How long this node waits after startup for peers to report their rows. It then sends the restored rows that no peer has
@@ -59,25 +59,31 @@ pub(crate) fn export_rows(
 }
 
 /// The counts restored from a snapshot that no peer has reported since the restart.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct RestoredRows {
-    counts: BTreeMap<(RowRef, OriginIndex), u64>,
+    counts: ShardedMap<(RowRef, OriginIndex), u64>,
+}
+
+impl ShardKey for (RowRef, OriginIndex) {
+    fn shard_bits(&self) -> usize {
+        self.0.shard_bits()
+    }
 }
 
 impl RestoredRows {
     /// Returns whether no restored count remains to be sent.
     pub(crate) fn is_empty(&self) -> bool {
-        self.counts.is_empty()
+        self.counts.len() == 0
     }
 
     /// Records a restored `count` of `subject` that was not known before.
     pub(crate) fn insert(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
-        self.counts.insert((row, subject), count);
+        *self.counts.get_or_default((row, subject)) = count;
     }
 
     /// Records that a peer reported `count`. A restored count that is not higher no longer needs to be sent.
     pub(crate) fn record_peer_count(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
-        if self.counts.is_empty() {
+        if self.is_empty() {
             return;
         }
         let restored = self.counts.get(&(row, subject));
@@ -100,8 +106,15 @@ impl RestoredRows {
             (false, true) => RESTORED_ROWS_PER_TICK,
             (false, false) => 0,
         };
-        let unreported = std::iter::from_fn(|| self.counts.pop_first());
-        unreported.take(max).map(|(key, _)| key).collect()
+        let mut unreported = Vec::new();
+        while unreported.len() < max && !self.is_empty() {
+            let (keys, _) = self.counts.key_slice(ShardCursor::default());
+            for key in keys.into_iter().take(max - unreported.len()) {
+                self.counts.remove(&key);
+                unreported.push(key);
+            }
+        }
+        unreported
     }
 }
 

@@ -8,6 +8,8 @@ use crate::IdMap;
 
 /// A million entries make shards of about 2,000.
 const SHARD_COUNT: usize = 512;
+/// A larger shard frees its memory when it becomes empty.
+const EMPTY_SHARD_CAPACITY_MAX: usize = 64;
 
 /// A key of a [`ShardedMap`].
 pub(crate) trait ShardKey: Copy + Ord + Hash {
@@ -63,7 +65,11 @@ impl<K: ShardKey, V> ShardedMap<K, V> {
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
-        let value = self.shards.get_mut(shard_index(key))?.remove(key)?;
+        let shard = self.shards.get_mut(shard_index(key))?;
+        let value = shard.remove(key)?;
+        if shard.is_empty() && shard.capacity() > EMPTY_SHARD_CAPACITY_MAX {
+            shard.shrink_to_fit();
+        }
         self.len -= 1;
         Some(value)
     }
