@@ -182,20 +182,24 @@ impl Cluster {
 
     fn send_requests_of(&mut self, clients: usize, expected: Outcome) {
         for client in 1..=clients {
-            let key = KeyHash((client as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
-            let charge = Charge {
-                rule: 0,
-                key,
-                hits: Hits::ONE,
-            };
-            let limiter = &self.nodes[0].limiter;
-            let (decision, _) = limiter.acquire(&[charge], self.now().wall);
-            assert_eq!(decision.outcome, expected);
-            assert!(decision.short.is_empty() || limiter.want(&decision.short));
+            self.send_request(client, expected);
             if client % CLIENTS_PER_MILLISECOND == 0 {
                 self.step();
             }
         }
+    }
+
+    fn send_request(&self, client: usize, expected: Outcome) {
+        let key = KeyHash((client as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
+        let charge = Charge {
+            rule: 0,
+            key,
+            hits: Hits::ONE,
+        };
+        let limiter = &self.nodes[0].limiter;
+        let (decision, _) = limiter.acquire(&[charge], self.now().wall);
+        assert_eq!(decision.outcome, expected);
+        assert!(decision.short.is_empty() || limiter.want(&decision.short));
     }
 
     /// Node 2 joins, and node 0, which is the arbiter, leaves.
@@ -227,6 +231,29 @@ fn replicated_windows_are_processed_in_slices() {
     (0..2).for_each(|_| cluster.send_requests(Outcome::Admitted));
     cluster.replace_first_node();
     cluster.expire_rows();
+}
+
+#[test]
+fn a_sweep_pauses_between_slices_but_stays_ahead_of_new_rows() {
+    for (new_rows_per_millisecond, removed_per_second) in [(0, 50_000..52_000), (60, 115_000..125_000)] {
+        let mut cluster = Cluster::new("20/minute", SyncMode::Gossip);
+        cluster.send_requests(Outcome::Admitted);
+        let rows = |nodes: &[Node]| nodes[0].limiter.counters().live_rows() as usize;
+        cluster.run_until(75, |nodes| rows(nodes) < CLIENTS);
+        let mut clients = 1..;
+        for _ in 0..1_000 {
+            for client in clients.by_ref().take(new_rows_per_millisecond) {
+                cluster.send_request(client, Outcome::Admitted);
+            }
+            cluster.step();
+            let now = cluster.now();
+            let replication = &mut cluster.nodes[0].replication;
+            replication.handle_timeout(now);
+            assert!(new_rows_per_millisecond > 0 || replication.poll_timeout() > now.monotonic);
+        }
+        let removed = CLIENTS + 1_000 * new_rows_per_millisecond - rows(&cluster.nodes);
+        assert!(removed_per_second.contains(&removed), "{removed}");
+    }
 }
 
 #[test]

@@ -462,6 +462,12 @@ impl ReplicaLogs {
         !self.unfinished_logs.is_empty()
     }
 
+    /// Returns whether some work must not pause: peers wait for confirmed entries, and a log must not outgrow its compaction.
+    pub(crate) fn has_urgent_work(&self) -> bool {
+        let mut logs = self.unfinished_logs.iter().map(|owner| self.get(*owner));
+        logs.any(|log| log.entries.has_doubled() || log.progress.next_confirmed_row_version().is_some())
+    }
+
     /// Does one slice of the remaining work of one log.
     pub(crate) fn continue_work(&mut self, rows: &mut RowStore) {
         if let Some(owner) = self.unfinished_logs.pop_first() {

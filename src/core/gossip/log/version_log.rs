@@ -83,8 +83,8 @@ pub(crate) struct VersionLog {
 
 /// A log this short is not worth compacting.
 pub(crate) const COMPACT_ENTRIES_MIN: usize = 1024;
-/// The chunks of entries that one slice of a compaction checks: 4,096 entries.
-const COMPACTION_SLICE_CHUNKS: usize = 16;
+/// The chunks of entries that one slice of a compaction checks: 2,048 entries.
+const COMPACTION_SLICE_CHUNKS: usize = 8;
 /// A repair skips this many entries of removed rows in about a millisecond, so fewer cause no compaction.
 const SKIPPED_ENTRIES_MAX: u64 = 1 << 14;
 
@@ -134,13 +134,17 @@ impl VersionLog {
     pub(crate) fn start_compaction_if_due(&mut self, removed_rows: u64) -> bool {
         let len = self.entries.len();
         let stale = (removed_rows - self.removed_rows_at_compaction).min(len as u64);
-        let is_due = !self.is_compacting()
-            && (len >= self.compaction_threshold_entries.max(COMPACT_ENTRIES_MIN)
-                || stale > SKIPPED_ENTRIES_MAX.max(len as u64 / 4));
+        let is_due =
+            !self.is_compacting() && (self.has_doubled() || stale > SKIPPED_ENTRIES_MAX.max(len as u64 / 4));
         if is_due {
             (self.compaction_cursor, self.removed_rows_at_compaction) = (Some(0), removed_rows);
         }
         is_due
+    }
+
+    /// Returns whether the log is at least twice as long as after its last complete compaction.
+    pub(crate) fn has_doubled(&self) -> bool {
+        self.entries.len() >= self.compaction_threshold_entries.max(COMPACT_ENTRIES_MIN)
     }
 
     pub(crate) fn is_compacting(&self) -> bool {
@@ -155,7 +159,9 @@ impl VersionLog {
                 .entries
                 .retain_slice(from, COMPACTION_SLICE_CHUNKS, is_current);
             self.compacted_version = newest;
-            self.compaction_threshold_entries = self.entries.len() * 2;
+            if !self.is_compacting() {
+                self.compaction_threshold_entries = self.entries.len() * 2;
+            }
         }
     }
 }

@@ -47,6 +47,7 @@ use crate::lease::peers::stall::GossipStatus;
 use crate::lease::{Leases, PeerLeaseSupport};
 use crate::membership::ClusterView;
 use crate::replica::ReplicaId;
+use crate::slicing::SWEEP_SLICE_INTERVAL;
 
 /// The length of the outbox from which lease messages are batched.
 const UNBATCHED_FRAMES_MAX: usize = 4;
@@ -274,18 +275,21 @@ impl Replication {
         transfers.retry_token_requests(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_timeout(known, now);
-        let next_levels_at = if self.is_caught_up() {
-            self.leases.sweep_levels(&self.counters, now)
-        } else {
-            None
-        };
+        let is_sweep_due = self.next_sweep_at.is_none_or(|at| at <= now.monotonic);
+        let has_more_levels =
+            is_sweep_due && self.is_caught_up() && self.leases.sweep_levels(&self.counters, now);
         self.flush_urgent_rows(now);
         self.flush_token_transfers(now);
         self.request_missing_ranges(now);
         self.continue_repair(now);
         self.answer_deferred_digests(now);
-        self.next_sweep_at = self.sweep_ended_rows(now).or(next_levels_at);
-        self.logs.continue_work(&mut self.rows);
+        if is_sweep_due {
+            let has_more = self.sweep_ended_rows(now) || has_more_levels || self.logs.has_unfinished_work();
+            self.next_sweep_at = has_more.then_some(now.monotonic + SWEEP_SLICE_INTERVAL);
+        }
+        if is_sweep_due || self.logs.has_urgent_work() {
+            self.logs.continue_work(&mut self.rows);
+        }
         if now.monotonic >= self.next_tick_at {
             self.tick(now);
             self.flush_token_transfers(now);
@@ -348,7 +352,7 @@ impl Replication {
             (self.has_unfinished_work
                 || self.has_more_changed_rows
                 || self.has_unfinished_push
-                || self.logs.has_unfinished_work()
+                || self.logs.has_urgent_work()
                 || self.counters.waiting().has_demand_changes()
                 || self.counters.pools().has_urgent_reports())
             .then_some(Duration::ZERO),

@@ -9,7 +9,7 @@ use weir_rules::Now;
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin};
-use crate::slicing::{SLICE_ROWS, SLICE_SLOTS, SWEEP_SLICE_INTERVAL};
+use crate::slicing::{SLICE_ROWS, SLICE_SLOTS};
 use crate::table::capacity_loss::CapacityLoss;
 
 /// The tick interval while leaving, at which peers are asked how much of the local log they hold.
@@ -87,8 +87,8 @@ impl Replication {
     }
 
     /// Queues the unsent hits of ended windows, and removes the rows whose grace period is over, one slice at a time. Returns
-    /// when to continue.
-    pub(super) fn sweep_ended_rows(&mut self, now: Now) -> Option<Duration> {
+    /// whether more remain.
+    pub(super) fn sweep_ended_rows(&mut self, now: Now) -> bool {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
         for row in self.rows.take_ended_rows(now.wall, SLICE_ROWS) {
@@ -98,7 +98,9 @@ impl Replication {
         }
         let counters = Arc::clone(&self.counters);
         let is_retained = |end| counters.keeps_ended(end);
-        for row in self.rows.next_expired_rows(expired, is_retained, SLICE_ROWS) {
+        // All nodes sweep at once, so a sweep speeds up only to stay ahead of new rows.
+        let rows_max = (2 * self.rows.take_new_row_count()).clamp(SLICE_ROWS / 4, SLICE_ROWS);
+        for row in self.rows.next_expired_rows(expired, is_retained, rows_max) {
             let view = self.counters.view(row);
             if let Some(view) = view.filter(|view| view.until > expired) {
                 // The row's rule has begun to report usage, so the row is kept longer.
@@ -119,7 +121,7 @@ impl Replication {
             self.audit.retain_rules(|rule| counters.has_rule(rule));
             self.audit.update_report(expired);
         }
-        has_more.then(|| now.monotonic + SWEEP_SLICE_INTERVAL)
+        has_more
     }
 
     /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.

@@ -19,6 +19,7 @@ pub(crate) struct RowStore {
     arena_index_pages: Vec<Vec<u32>>,
     states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
+    new_row_count: usize,
     removed_row_count: u64,
 }
 
@@ -84,6 +85,7 @@ impl RowStore {
         if self.get(row).is_some() {
             return None;
         }
+        self.new_row_count += 1;
         let mut fresh = RowReplicationState::new(row, window_end);
         if let Some((old, _)) = self.by_slot(row.slot) {
             self.remove_from_window(old);
@@ -144,6 +146,11 @@ impl RowStore {
         self.set_state_index(row.slot, None);
         self.removed_row_count += 1;
         Some(old)
+    }
+
+    /// Returns the number of rows that were created since the last call.
+    pub(crate) fn take_new_row_count(&mut self) -> usize {
+        std::mem::take(&mut self.new_row_count)
     }
 
     /// Returns how often [`RowStore::remove`] has removed a row.

@@ -9,7 +9,7 @@ use crate::counters::Counters;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::Leases;
-use crate::slicing::{SLICE_POOLS, SWEEP_SLICE_INTERVAL};
+use crate::slicing::SLICE_POOLS;
 use crate::table::RowView;
 use crate::table::bucket_level::CLOCK_JITTER;
 use crate::table::register::Registers;
@@ -32,7 +32,7 @@ pub(crate) struct LevelRewrites {
 /// An incremental pass over the counter table that converts levels to this node's rates. A million rows take about 100 s.
 #[derive(Default)]
 struct Sweep {
-    next_slice_at: Duration,
+    starts_at: Duration,
     next_slot: u32,
     is_done: bool,
 }
@@ -40,7 +40,7 @@ struct Sweep {
 impl LevelRewrites {
     pub(crate) fn restart_sweep(&mut self, now: Now) {
         self.sweep = Sweep {
-            next_slice_at: now.monotonic + SWEEP_DELAY,
+            starts_at: now.monotonic + SWEEP_DELAY,
             ..Sweep::default()
         };
     }
@@ -131,16 +131,16 @@ impl Leases {
         }
     }
 
-    /// Converts a slice of the levels that this node owns to its own rates. Call it after catching up. Returns when to continue.
-    pub(crate) fn sweep_levels(&mut self, counters: &Counters, now: Now) -> Option<Duration> {
+    /// Converts a slice of the levels that this node owns to its own rates. Call it after catching up. Returns whether more remain.
+    pub(crate) fn sweep_levels(&mut self, counters: &Counters, now: Now) -> bool {
         let sweep = &mut self.level_rewrites.sweep;
         let shapes = &self.pools.bucket_shapes;
         let has_current_levels = !counters.pools().is_discovering_peers() && self.stall_detector.is_running();
         if sweep.is_done || shapes.is_empty() || !has_current_levels {
-            return None;
+            return false;
         }
-        if now.monotonic < sweep.next_slice_at {
-            return Some(sweep.next_slice_at);
+        if now.monotonic < sweep.starts_at {
+            return true;
         }
         let mut levels = Vec::new();
         let next = counters.visit_slot_range(sweep.next_slot, SLICE_POOLS as u32, |_, row| {
@@ -148,7 +148,6 @@ impl Leases {
         });
         sweep.is_done = next.is_none();
         sweep.next_slot = next.unwrap_or(0);
-        sweep.next_slice_at = now.monotonic + SWEEP_SLICE_INTERVAL;
         for (key, bucket) in levels {
             if !bucket.is_shared_with_peers(counters) || self.peers.arbiter(key.key) == LOCAL {
                 let registers = Registers::for_pool(counters, key, bucket.mode);
@@ -164,6 +163,6 @@ impl Leases {
                 }
             }
         }
-        Some(sweep.next_slice_at)
+        !sweep.is_done
     }
 }
