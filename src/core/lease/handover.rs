@@ -61,6 +61,11 @@ impl Leases {
         self.stall_detector.has_socket_backlog(now.monotonic)
     }
 
+    /// Returns whether this node is still reading the datagrams that arrived during a stall.
+    pub(crate) fn is_resuming(&self, now: Now) -> bool {
+        self.stall_detector.is_draining_socket(now.monotonic)
+    }
+
     /// Returns the monotonic time without this node's stalls.
     pub(crate) fn running_time(&self, now: Now) -> Duration {
         self.stall_detector.running_time(now.monotonic)

@@ -270,6 +270,29 @@ fn a_stall_does_not_end_the_transfer_to_a_new_node() {
 }
 
 #[test]
+fn a_new_node_waits_for_the_counts_that_it_missed_while_paused() {
+    for running_millis in [&[50][..], &[450], &[50, 450]] {
+        let (mut cluster, mut clients) = (Cluster::new("20/hour", SyncMode::Gossip), 0);
+        cluster.set_live(2, true);
+        for millis in running_millis {
+            (0..*millis).for_each(|_| cluster.step());
+            cluster.nodes[2].is_live = false;
+            clients += 5_000;
+            cluster.send_requests_of(clients, Outcome::Admitted);
+            cluster.run_for(1);
+            cluster.nodes[2].socket.clear();
+            cluster.nodes[2].is_live = true;
+        }
+        cluster.run_until(10, |nodes| nodes[2].replication.is_caught_up());
+        assert_eq!(
+            cluster.nodes[2].replication.rows_of(&replica(0)),
+            clients,
+            "{running_millis:?}"
+        );
+    }
+}
+
+#[test]
 fn a_new_node_that_keeps_stalling_catches_up() {
     for (stall_millis, running_millis) in [(200, 1), (600, 1), (600, 20), (3_000, 100)] {
         let (mut cluster, clients) = (Cluster::new("20/hour", SyncMode::Gossip), 5_000);

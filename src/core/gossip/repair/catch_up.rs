@@ -93,30 +93,36 @@ pub(crate) struct CatchUp {
     progressed_at: Duration,
     is_done: bool,
     has_caught_up_before: bool,
-    has_restarted: bool,
+    /// Whether the node has stalled during its initial sync, and must therefore catch up once more.
+    has_outdated_claims: bool,
     /// Whether catching up ended because the missing versions did not arrive.
     has_timed_out: bool,
 }
 
 impl CatchUp {
-    /// Restarts catching up. The first peer that replies is sufficient, unless this node is still starting. A starting
-    /// node restarts only once: on an overloaded host, it would otherwise never become ready.
+    /// Restarts catching up. The peers are already known, so the first one that replies is sufficient. A starting node first
+    /// finishes its initial sync: on an overloaded host, it would otherwise never become ready.
     pub(crate) fn restart_after_stall(&mut self, now: Duration) {
-        let has_caught_up_before = self.has_caught_up_before || self.is_done;
-        let first_peer_seen_at = if has_caught_up_before {
-            now.saturating_sub(PEER_DISCOVERY_TIME_MIN)
-        } else if self.has_restarted {
-            return;
-        } else {
-            now
-        };
+        if self.is_starting() {
+            return self.record_stall(now);
+        }
         *self = Self {
-            first_peer_seen_at: Some(first_peer_seen_at),
+            first_peer_seen_at: Some(now.saturating_sub(PEER_DISCOVERY_TIME_MIN)),
             progressed_at: now,
-            has_caught_up_before,
-            has_restarted: true,
+            has_caught_up_before: true,
             ..Self::default()
         };
+    }
+
+    /// Records a stall. After its first one, a starting node looks for peers again.
+    pub(crate) fn record_stall(&mut self, now: Duration) {
+        if self.is_starting() && !std::mem::replace(&mut self.has_outdated_claims, true) {
+            self.first_peer_seen_at = self.first_peer_seen_at.map(|_| now);
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        !self.is_done && !self.has_caught_up_before
     }
 
     /// Returns whether catching up has ended.
@@ -174,6 +180,9 @@ impl CatchUp {
         let seen_at = self.first_peer_seen_at;
         let is_discovered = seen_at.is_some_and(|at| at + PEER_DISCOVERY_TIME_MIN <= now);
         self.is_done = has_digest && !lacks && is_discovered;
+        if self.is_done && self.has_outdated_claims {
+            self.restart_after_stall(now);
+        }
     }
 
     /// Restarts catching up when the first live peer appears or the last one disappears.
@@ -325,7 +334,12 @@ mod tests {
                 .catch_up
                 .handle_digest(&build_replica_id("b"), &build_digest_page(&[]));
             assert_eq!(joiner.tick(), has_caught_up_before);
-            assert!((0..5).any(|_| joiner.tick()) && !joiner.catch_up.has_timed_out());
+            // A starting node also needs a digest from after its initial sync.
+            assert_eq!((0..5).any(|_| joiner.tick()), has_caught_up_before);
+            joiner
+                .catch_up
+                .handle_digest(&build_replica_id("b"), &build_digest_page(&[]));
+            assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
         }
     }
 

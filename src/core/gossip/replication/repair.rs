@@ -53,8 +53,11 @@ impl Replication {
 
     /// Ends catching up if nothing is missing.
     pub(super) fn check_catch_up(&mut self, now: Now) {
-        self.catch_up
-            .check(&self.origins, &self.logs, self.leases.running_time(now));
+        let running_time = self.leases.running_time(now);
+        if self.leases.is_resuming(now) {
+            self.catch_up.record_stall(running_time);
+        }
+        self.catch_up.check(&self.origins, &self.logs, running_time);
     }
 
     fn reply_to_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {

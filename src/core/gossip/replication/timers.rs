@@ -27,6 +27,7 @@ impl Replication {
         self.push_queue.enqueue_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty_rows(now);
         self.publish_push_batching_flag(now);
+        self.check_catch_up(now);
         self.catch_up
             .handle_tick(&self.origins, &self.logs, self.leases.running_time(now));
         self.exchange_digests(now);
