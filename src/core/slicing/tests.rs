@@ -235,14 +235,19 @@ fn replicated_windows_are_processed_in_slices() {
 
 #[test]
 fn a_sweep_pauses_between_slices_but_stays_ahead_of_new_rows() {
-    for (new_rows_per_millisecond, removed_per_second) in [(0, 50_000..52_000), (60, 115_000..125_000)] {
+    for (new_rows_per_millisecond, removed_per_second) in [(0, 50_000..52_000), (60, 120_000..150_000)] {
         let mut cluster = Cluster::new("20/minute", SyncMode::Gossip);
         cluster.send_requests(Outcome::Admitted);
         let rows = |nodes: &[Node]| nodes[0].limiter.counters().live_rows() as usize;
         cluster.run_until(75, |nodes| rows(nodes) < CLIENTS);
         let mut clients = 1..;
-        for _ in 0..1_000 {
-            for client in clients.by_ref().take(new_rows_per_millisecond) {
+        for millisecond in 0..1_000 {
+            let burst = if millisecond % 50 == 0 {
+                50 * new_rows_per_millisecond
+            } else {
+                0
+            };
+            for client in clients.by_ref().take(burst) {
                 cluster.send_request(client, Outcome::Admitted);
             }
             cluster.step();

@@ -100,7 +100,7 @@ impl Replication {
         let counters = Arc::clone(&self.counters);
         let is_retained = |end| counters.keeps_ended(end);
         // All nodes sweep at once, so a sweep speeds up only to stay ahead of new rows.
-        let rows_max = (2 * self.rows.take_new_row_count()).clamp(SLICE_ROWS / 4, SLICE_ROWS);
+        let rows_max = (2 * self.rows.take_new_row_count(SLICE_ROWS / 2)).max(SLICE_ROWS / 4);
         for row in self.rows.next_expired_rows(expired, is_retained, rows_max) {
             let view = self.counters.view(row);
             if let Some(view) = view.filter(|view| view.until > expired) {
@@ -119,6 +119,7 @@ impl Replication {
         self.drop_future_rows(now);
         let has_more = self.rows.has_rows_to_sweep(now.wall, expired, is_retained);
         if !has_more {
+            self.rows.take_new_row_count(usize::MAX);
             self.audit.retain_rules(|rule| counters.has_rule(rule));
             self.audit.update_report(expired);
         }

@@ -148,9 +148,11 @@ impl RowStore {
         Some(old)
     }
 
-    /// Returns the number of rows that were created since the last call.
-    pub(crate) fn take_new_row_count(&mut self) -> usize {
-        std::mem::take(&mut self.new_row_count)
+    /// Returns the number of created rows that no earlier call has counted, up to `max`.
+    pub(crate) fn take_new_row_count(&mut self, max: usize) -> usize {
+        let count = self.new_row_count.min(max);
+        self.new_row_count -= count;
+        count
     }
 
     /// Returns how often [`RowStore::remove`] has removed a row.
