@@ -99,7 +99,9 @@ impl Escrow {
         let members = self.roster.members();
         for member in members.filter(|member| member.departed_until.is_none()) {
             stats.members += 1;
-            stats.members_missing += u64::from(member.dead_since.is_some() || !member.lists_me);
+            // Peers stop listing a node that has announced its departure.
+            let is_unlisted = !member.lists_me && self.departure == DeparturePhase::Staying;
+            stats.members_missing += u64::from(member.dead_since.is_some() || is_unlisted);
         }
         stats
     }

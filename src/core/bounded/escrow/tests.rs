@@ -353,6 +353,25 @@ fn what_a_node_decided_by_between_two_announcements_that_were_not_heard_is_unkno
 }
 
 #[test]
+fn a_departing_node_reports_only_dead_members_as_missing() {
+    let mut nodes = nodes_with_shares();
+    nodes[2].escrow.leave(UnixMillis(21_000));
+    gossip_among(&mut nodes, 21_010);
+    assert!(
+        nodes[2]
+            .escrow
+            .status()
+            .members
+            .iter()
+            .any(|member| !member.lists_me)
+    );
+    assert_eq!(nodes[2].escrow.reading().members_missing, 0);
+    nodes[0].is_live = false;
+    gossip_among(&mut nodes, 21_020);
+    assert_eq!(nodes[2].escrow.reading().members_missing, 1);
+}
+
+#[test]
 fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     let mut nodes = nodes_with_shares();
     let leaver = nodes[2].escrow.me.clone();
