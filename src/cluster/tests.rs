@@ -81,20 +81,23 @@ impl NodeOptions<'_> {
     }
 
     fn start(&self) -> Node {
-        let config = self.config();
+        Node::start(&self.config(), 4096)
+    }
+}
+
+impl Node {
+    fn start(config: &Config, keys_max: u32) -> Self {
         let sync = &config.sync;
-        let limiter = Limiter::new(config.limiter_rules(), sync.mode, sync.significance, 4096);
+        let limiter = Limiter::new(config.limiter_rules(), sync.mode, sync.significance, keys_max);
         let limiter = Arc::new(limiter);
         let me = ReplicaId {
             node: config.node_id.clone(),
             generation: next_generation(),
         };
-        let cluster = Cluster::start(&config, me, Arc::clone(&limiter)).unwrap();
-        Node { cluster, limiter }
+        let cluster = Cluster::start(config, me, Arc::clone(&limiter)).unwrap();
+        Self { cluster, limiter }
     }
-}
 
-impl Node {
     /// Sends one request, and returns whether it was admitted.
     fn try_admit_request(&self) -> bool {
         let charge = Charge {
@@ -155,6 +158,59 @@ async fn start_three_nodes() -> [Node; 3] {
         node.cluster.wait_ready().await.unwrap();
     }
     nodes
+}
+
+#[tokio::test]
+async fn loading_a_snapshot_does_not_shorten_the_wait_for_peers() {
+    const CLIENTS: u32 = 200_000;
+    let (folder, silent_seed) = (
+        tempfile::tempdir().unwrap(),
+        UdpSocket::bind("127.0.0.1:0").unwrap(),
+    );
+    let mut config = NodeOptions {
+        rate_limit: "5/month",
+        ..default_node_options("a")
+    }
+    .config();
+    config.cluster.seeds = vec![silent_seed.local_addr().unwrap().to_string()];
+    config.cluster.join_grace = Duration::from_millis(200);
+    config.limits.snapshot = Some(weir_config::SnapshotConfig {
+        path: folder.path().join("counts"),
+        interval: Duration::from_secs(60),
+    });
+    let Node { cluster, limiter } = Node::start(&config, 2 * CLIENTS);
+    for client in 1..=u128::from(CLIENTS) {
+        let charge = Charge {
+            rule: 0,
+            key: KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)),
+            hits: Hits::ONE,
+        };
+        assert_eq!(limiter.check(&[charge], wall_clock()).outcome, Outcome::Admitted);
+    }
+    let file = snapshot::SnapshotFile::from_config(&config).unwrap();
+    let writer = snapshot::SnapshotWriter::new(file, Arc::new(cluster));
+    writer.write_and_record_result(wall_clock(), true).await.unwrap();
+    drop(writer);
+
+    config.bounded.min_roster = 1;
+    for mode in [SyncMode::Gossip, SyncMode::Bounded] {
+        config.sync.mode = mode;
+        let mut still_loading_at = Instant::now();
+        let node = Node::start(&config, 2 * CLIENTS);
+        wait_until("the node stops waiting for peers", || {
+            let now = Instant::now();
+            if node.limiter.counters().live_rows() < CLIENTS {
+                still_loading_at = now;
+            }
+            node.cluster.ready() || node.cluster.status().escrow.shares_decided > 0
+        })
+        .await;
+        // The roster counts whole milliseconds.
+        assert!(
+            still_loading_at.elapsed() + Duration::from_millis(1) >= config.cluster.join_grace,
+            "{mode}"
+        );
+    }
 }
 
 #[tokio::test]

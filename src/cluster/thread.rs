@@ -12,13 +12,14 @@ use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
-use weir_core::bounded::RosterConfig;
+use weir_core::bounded::{RosterConfig, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
 use weir_core::replica::ReplicaId;
+use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 
@@ -232,9 +233,38 @@ impl GossipThread {
         Ok(handle)
     }
 
-    async fn run(self, socket: BoundSocket, limiter: Arc<Limiter>, channels: Channels) -> anyhow::Result<()> {
-        let clock = Clock::start();
+    /// Creates the replication core with the counts of the snapshots. Blocks for seconds if they are large.
+    fn restore_replication(&mut self, limiter: &Limiter, shares: &Arc<ShareTable>) -> Replication {
+        // The runtime limits decide how long the counts are kept.
+        if self.limit_changes != LimitChanges::default() {
+            limiter.amend(self.limit_changes.amendments(wall_clock()));
+        }
+        let (me, counters) = (self.membership.me.clone(), Arc::clone(limiter.counters()));
+        let seed = rand::rngs::StdRng::from_os_rng().next_u64();
+        let mut replication = Replication::new(me, counters, self.replication.clone(), seed);
+        replication.set_bounded(Arc::clone(shares));
+        replication.set_confirmation_patience(self.lease_wait_max);
+        for (suffix, found) in self.snapshots_to_restore.drain(..) {
+            let result = restore_rows(found, &mut replication);
+            if let (Err(error), Some(store)) = (result, &self.snapshot_store) {
+                let _ = store.quarantine(suffix, &error);
+            }
+        }
+        replication
+    }
+
+    async fn run(
+        mut self,
+        socket: BoundSocket,
+        limiter: Arc<Limiter>,
+        channels: Channels,
+    ) -> anyhow::Result<()> {
         let me = self.membership.me.clone();
+        let shares = Arc::new(ShareTable::new(me.clone()));
+        let replication = self.restore_replication(&limiter, &shares);
+        // All waits for peers begin here. The roster measures its own from the generation, which is in microseconds.
+        self.roster.listen += wall_clock().since(UnixMillis(me.generation.0 / 1_000));
+        let clock = Clock::start();
         let advertise = self.membership.advertise;
         let bound = socket.address;
         let cluster_id = self.membership.cluster_id.clone();
@@ -258,7 +288,7 @@ impl GossipThread {
         .await?;
         let (discovery, found) = Discovery::new(&self.peer_sources, bound, advertise, senders);
         let mut escrow = EscrowDriver::new(
-            me.clone(),
+            (me.clone(), shares),
             self.roster,
             self.replication.grace,
             Arc::clone(&limiter),
@@ -267,22 +297,12 @@ impl GossipThread {
             self.needs_dns_majority,
         );
         escrow.is_switching_mode = Arc::clone(&membership.is_switching_mode);
-        let seed = rand::rngs::StdRng::from_os_rng().next_u64();
         let receiver = Receiver::new(Arc::clone(&transport), &me);
         let overhead = DatagramCipher::OVERHEAD_BYTES;
         let message_bytes = self.datagram_bytes_max.saturating_sub(overhead);
         let (older, inquiries) = (channels.legacy_replicas, channels.peer_queries);
         let clients = ClientSyncDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
-        let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
-        replication.set_bounded(Arc::clone(escrow.shares()));
-        replication.set_confirmation_patience(self.lease_wait_max);
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
-        for (suffix, found) in self.snapshots_to_restore {
-            let result = restore_rows(found, &mut replication, clock);
-            if let (Err(error), Some(store)) = (result, &self.snapshot_store) {
-                let _ = store.quarantine(suffix, &error);
-            }
-        }
         let mut driver = Driver {
             pending_flush_ticket: None,
             replication,
@@ -323,16 +343,16 @@ impl GossipThread {
 }
 
 /// Restores the rows of a snapshot, up to the first error.
-fn restore_rows(
-    mut reader: VerifiedSnapshot,
-    replication: &mut Replication,
-    clock: Clock,
-) -> Result<(), SnapshotError> {
+fn restore_rows(mut reader: VerifiedSnapshot, replication: &mut Replication) -> Result<(), SnapshotError> {
     let written_at = reader.head().written_at;
     let (mut rows, mut restored) = (0, 0);
     while let Some(batch) = reader.next_rows()? {
         rows += batch.len();
-        restored += replication.restore(&batch, clock.now());
+        let now = Now {
+            monotonic: Duration::ZERO,
+            wall: wall_clock(),
+        };
+        restored += replication.restore(&batch, now);
     }
     info!(%written_at, rows, restored, "counts restored from the snapshot");
     Ok(())

@@ -26,7 +26,6 @@ const LOG_TARGET: &str = "weir::cluster::steward";
 /// Connects the escrow (the state machine of bounded mode) to the limiter, replication and membership.
 pub(crate) struct EscrowDriver {
     escrow: Escrow,
-    shares: Arc<ShareTable>,
     limiter: Arc<Limiter>,
     mode: watch::Receiver<ModeVersion>,
     /// Set while `limiter` may be ahead of `mode`. The escrow would take its bounded windows for those of rules with their own
@@ -43,10 +42,10 @@ pub(crate) struct EscrowDriver {
 }
 
 impl EscrowDriver {
-    /// Creates the driver for the replica `me`. `grace` is how long rows outlive their windows. Pass [`EscrowDriver::shares`]
-    /// to the replication core.
+    /// Creates the driver for the replica `me`. `grace` is how long rows outlive their windows. The replication core must
+    /// have the same `shares`.
     pub(crate) fn new(
-        me: ReplicaId,
+        (me, shares): (ReplicaId, Arc<ShareTable>),
         config: RosterConfig,
         grace: Duration,
         limiter: Arc<Limiter>,
@@ -54,12 +53,10 @@ impl EscrowDriver {
         membership: mpsc::Sender<MembershipCommand>,
         min_roster_by_dns: bool,
     ) -> Self {
-        let shares = Arc::new(ShareTable::new(me.clone()));
         let configured = (*mode.borrow()).into();
         let min_roster = config.min_roster;
         let mut driver = Self {
-            escrow: Escrow::new(me, config, grace, configured, Arc::clone(&shares)),
-            shares,
+            escrow: Escrow::new(me, config, grace, configured, shares),
             limiter,
             mode,
             is_switching_mode: Arc::default(),
@@ -84,11 +81,6 @@ impl EscrowDriver {
             self.escrow
                 .set_min_roster(self.bootstrap_members_min.max(majority));
         }
-    }
-
-    /// Returns the table of this node's shares.
-    pub(crate) fn shares(&self) -> &Arc<ShareTable> {
-        &self.shares
     }
 
     pub(crate) fn handle_cluster_view(&mut self, view: &ClusterView, now: Now) {

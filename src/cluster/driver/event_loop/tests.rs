@@ -76,8 +76,9 @@ impl Harness {
             retire_on_restart: false,
             forget_after: None,
         };
+        let shares = Arc::new(weir_core::bounded::ShareTable::new(replica("a")));
         let escrow = EscrowDriver::new(
-            replica("a"),
+            (replica("a"), Arc::clone(&shares)),
             roster,
             Duration::ZERO,
             Arc::clone(&limiter),
@@ -86,7 +87,7 @@ impl Harness {
             false,
         );
         let mut replication = Replication::new(replica("a"), counters, ReplicationConfig::default(), 1);
-        replication.set_bounded(Arc::clone(escrow.shares()));
+        replication.set_bounded(shares);
         let driver = Driver {
             escrow,
             client_sync_driver: ClientSyncDriver::new(
