@@ -190,8 +190,11 @@ impl Membership {
             state_changed: changed,
             _listeners,
         };
+        // The restored limits were applied before the snapshot was loaded.
         if restored != LimitChanges::default() {
-            membership.apply_limits(restored).await;
+            membership
+                .publish_attribute(LIMIT_CHANGES_KEY, restored.to_text())
+                .await;
         }
         Ok(membership)
     }

@@ -19,7 +19,7 @@ pub(crate) const SLICE_ROWS: usize = 1 << 10;
 pub(crate) const SLICE_POOLS: usize = 64;
 /// The table slots that one slice scans in search of its rows.
 pub(crate) const SLICE_SLOTS: u32 = 1 << 13;
-/// The time between two slices of a sweep. Nothing waits for a sweep, so it leaves most of a core to requests.
+/// The time between two slices of a sweep. Only the audit waits for a sweep, so it leaves most of a core to requests.
 pub(crate) const SWEEP_SLICE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Counts one access to a slot, row or pool. Tests bound that count, and other builds ignore it.

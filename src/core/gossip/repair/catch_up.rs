@@ -198,18 +198,17 @@ impl CatchUp {
         };
     }
 
-    /// Checks progress and the timeout at the start of a round of digests.
+    /// Checks progress and the timeout at the start of a round of digests. Call [`CatchUp::check`] first.
     pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
         if self.is_done || self.first_peer_seen_at.is_none() {
             return;
         }
-        self.check(origins, logs, now);
         let remaining = self.count_missing_versions(origins, logs);
         if self.fewest_missing_versions.is_none_or(|least| remaining < least) {
             (self.fewest_missing_versions, self.progressed_at) = (Some(remaining), now);
         }
-        self.has_timed_out = !self.is_done && self.progressed_at + PROGRESS_TIMEOUT <= now;
-        self.is_done |= self.has_timed_out;
+        self.has_timed_out = self.progressed_at + PROGRESS_TIMEOUT <= now;
+        self.is_done = self.has_timed_out;
     }
 
     /// Returns the number of versions that peers claim and that have not been received.
@@ -289,6 +288,7 @@ mod tests {
         /// Advances time by one tick, and returns whether the node has caught up.
         fn tick(&mut self) -> bool {
             self.now += TICK;
+            self.catch_up.check(&self.origins, &self.logs, self.now);
             self.catch_up.handle_tick(&self.origins, &self.logs, self.now);
             self.catch_up.is_done()
         }
