@@ -29,12 +29,14 @@ START_SECONDS = 60.0
 STOP_SECONDS = 15.0
 # Linux hands out ports from 32768 on to those who ask for any: below that nobody takes one by chance.
 FIRST_PORT, LAST_PORT = 12_000, 27_000
+PORTS_PER_BLOCK = 100
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 # More than any run sends: a limit that is decided on every request and denies none.
 NEVER_DENIES = "1000000000/minute"
 
 _next_port = FIRST_PORT + os.getpid() % (LAST_PORT - FIRST_PORT)
+_claimed_blocks: dict[int, socket.socket] = {}
 
 
 def root() -> Path:
@@ -47,6 +49,16 @@ def weir_binary() -> Path:
     return Path(os.environ["WEIR_BIN"]).resolve()
 
 
+def _claim_block(port: int) -> None:
+    """Binds the first port of the block of `port` until this process exits. Raises `OSError` if another has it.
+
+    Otherwise, a simultaneous suite could take the port of a server that is starting or restarting.
+    """
+    first = port - port % PORTS_PER_BLOCK
+    if first not in _claimed_blocks:
+        _claimed_blocks[first] = socket.create_server((LOOPBACK, first))
+
+
 def free_address() -> Address:
     """A loopback address that nobody listens on, for servers that cannot choose one themselves."""
     global _next_port
@@ -56,6 +68,7 @@ def free_address() -> Address:
             _next_port = FIRST_PORT
         with socket.socket() as probe:
             try:
+                _claim_block(_next_port)
                 probe.bind((LOOPBACK, _next_port))
             except OSError:
                 continue
