@@ -170,7 +170,7 @@ impl Membership {
         let _listeners = handle.with_chitchat(subscribe).await;
         let announced_mode = ModeAnnouncement::of(*channels.mode.borrow());
         let restored = LimitChanges::clone(&channels.limits.borrow());
-        let mut membership = Self {
+        let membership = Self {
             announced_mode,
             is_switching_mode: Arc::default(),
             suspended_before: UnixMillis(0),
