@@ -331,6 +331,7 @@ impl GossipThread {
         // Dropping the set aborts its remaining tasks when this function returns.
         let mut background = tokio::task::JoinSet::new();
         background.spawn(discovery_task);
+        background.spawn(map_index_in_cluster(driver.view.clone(), limiter));
         if let Some((path, ring)) = self.watched_key_file {
             background.spawn(key_file::watch_file(path, cluster_id, ring, self.envelope));
         }
@@ -339,6 +340,14 @@ impl GossipThread {
             () = driver.run() => Ok(()),
             ended = membership => Ok(ended??),
         }
+    }
+}
+
+/// Maps the table's index once this node has a peer. Otherwise, each of the first few thousand rows causes a page fault, and
+/// merging them in a burst makes the gossip thread lag.
+async fn map_index_in_cluster(mut view: watch::Receiver<Arc<ClusterView>>, limiter: Arc<Limiter>) {
+    if view.wait_for(|view| !view.peers.is_empty()).await.is_ok() {
+        tokio::task::spawn_blocking(move || limiter.counters().map_index());
     }
 }
 

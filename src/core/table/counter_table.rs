@@ -58,6 +58,12 @@ impl CounterTable {
         }
     }
 
+    /// Maps the memory of the index in advance. Blocks for tens of milliseconds.
+    #[doc(hidden)]
+    pub fn map_index(&self) {
+        self.rows.map_index();
+    }
+
     /// Prefetches the memory that a lookup of `fingerprint` reads first. A decision over several rows calls this for all of
     /// them, so that their cache misses overlap.
     #[inline]

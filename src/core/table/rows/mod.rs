@@ -179,6 +179,10 @@ impl Rows {
         ProbeResult::Absent
     }
 
+    pub(super) fn map_index(&self) {
+        self.index.map_pages();
+    }
+
     /// Prefetches the home slots of `fingerprint`.
     #[inline]
     pub(super) fn prefetch(&self, fingerprint: u128) {

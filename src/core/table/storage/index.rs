@@ -56,6 +56,8 @@ static EMPTY_BUCKET: Bucket = Bucket {
 };
 /// Assumes the smallest page size. Larger pages only make `RowIndex::written_pages` more detailed than necessary.
 const BUCKETS_PER_PAGE: usize = 4096 / size_of::<Bucket>();
+/// 16 MiB, the whole index of a default table. A much larger table may never fill, and may not fit in memory.
+const PREMAPPED_PAGES_MAX: usize = 4096;
 
 /// The two index buckets that may hold a fingerprint, and its tag.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +94,18 @@ impl RowIndex {
             written_pages: (0..buckets.div_ceil(BUCKETS_PER_PAGE))
                 .map(|_| AtomicBool::new(false))
                 .collect(),
+        }
+    }
+
+    /// Makes the kernel map the first pages, without changing any entry.
+    pub(crate) fn map_pages(&self) {
+        for bucket in self
+            .buckets
+            .iter()
+            .step_by(BUCKETS_PER_PAGE)
+            .take(PREMAPPED_PAGES_MAX)
+        {
+            let _ = bucket.entries[0].compare_exchange(0, 0, SeqCst, SeqCst);
         }
     }
 
@@ -239,5 +253,28 @@ mod tests {
         }
         let faults = page_faults() - before;
         assert!(faults < rows, "{faults}");
+    }
+
+    #[test]
+    fn mapping_keeps_all_entries_and_spares_later_rows_their_faults() {
+        let index = RowIndex::new(1_000_000);
+        let pair = |page: u32| index.buckets_of(u128::from(page) * BUCKETS_PER_PAGE as u128);
+        let first = index.insert_pending(pair(0), 0).unwrap();
+        index.confirm(first, pair(0), 0);
+        index.map_pages();
+        assert_eq!(index.position_of(pair(0), 0), Some(first));
+        let before = page_faults();
+        assert!((1..4096).all(|page| index.insert_pending(pair(page), page).is_some()));
+        let faults = page_faults() - before;
+        assert!(faults < 400, "{faults}");
+    }
+
+    #[test]
+    fn a_huge_index_is_mapped_only_in_part() {
+        let index = RowIndex::new(30_000_000);
+        let before = page_faults();
+        index.map_pages();
+        let faults = page_faults() - before;
+        assert!(faults < 10_000, "{faults}");
     }
 }
