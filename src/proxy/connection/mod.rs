@@ -144,6 +144,16 @@ impl Connection {
         self.listener.config_before_removal().cloned().unwrap_or(plan)
     }
 
+    /// Returns whether a client that closes this connection while it is idle gets a reset instead of a FIN.
+    ///
+    /// Otherwise a proxy cannot reuse its port during `TIME_WAIT`, and Traefik closes all but two idle connections. Only
+    /// forward-auth listeners do this, because some systems discard unread data on a reset (docs/internals/adr/0071).
+    pub(super) fn resets_after_idle_close(&self) -> bool {
+        let generation = self.config();
+        let listeners = &generation.shared.config().downstream.forward_auth_listeners;
+        listeners.contains(&self.listener.index())
+    }
+
     pub(super) fn peer(&self) -> &ClientPeer {
         self.peer.get().map_or(&self.socket_peer, |peer| peer)
     }

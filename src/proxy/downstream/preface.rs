@@ -31,6 +31,10 @@ pub(crate) async fn read_preface(
     let is_read = poll_fn(|cx| {
         let polled = poll_preface(&mut input, &mut stream, cx);
         match (polled, connection.poll_signal(cx)) {
+            (Poll::Ready(false), _) if connection.resets_after_idle_close() => {
+                stream.reset_on_close();
+                Poll::Ready(false)
+            }
             (Poll::Ready(is_read), _) => Poll::Ready(is_read),
             (Poll::Pending, Signal::Close) => Poll::Ready(false),
             (Poll::Pending, Signal::Drain) if input.bytes.is_empty() => Poll::Ready(false),

@@ -149,10 +149,7 @@ impl Http1Connection {
         if self.shared_io.borrow().has_unread_input() {
             return boxed(linger(&self.connection, stream)).await;
         }
-        // A proxy that closes an idle connection cannot reuse its port during TIME_WAIT, unless it gets a reset instead of a
-        // FIN. Traefik closes all but two after use. Other listeners close normally, because some systems discard unread data
-        // on a reset (docs/internals/adr/0071).
-        if self.is_idle.get() && self.is_forward_auth() && stream.unacked_bytes() == 0 {
+        if self.is_idle.get() && self.connection.resets_after_idle_close() && stream.unacked_bytes() == 0 {
             self.connection.io_state().abort();
             return Ok(());
         }
@@ -180,12 +177,6 @@ impl Http1Connection {
             true => Poll::Ready(false),
             false => polled.map(|read| read.is_ok()),
         }
-    }
-
-    fn is_forward_auth(&self) -> bool {
-        let generation = self.connection.config();
-        let listeners = &generation.shared.config().downstream.forward_auth_listeners;
-        listeners.contains(&self.connection.listener().index())
     }
 
     /// Buffers the head of `response`, and returns the encoder of its body.

@@ -119,7 +119,7 @@ async fn only_a_forward_auth_listener_resets_an_idle_connection_and_never_before
     with_timeout(async {
         for (address, is_forward_auth) in gateway.proxy.addresses().iter().zip([true, false]) {
             // With 200 responses, most are still in the gateway's send buffer when the client closes its side.
-            for (requests, waits) in [(1, true), (1, false), (200, false)] {
+            for (requests, waits) in [(0, false), (1, true), (1, false), (200, false)] {
                 let socket = TcpSocket::new_v4().unwrap();
                 socket.set_recv_buffer_size(16 << 10).unwrap();
                 let mut client = RawConnection::new(socket.connect(*address).await.unwrap());
@@ -134,7 +134,7 @@ async fn only_a_forward_auth_listener_resets_an_idle_connection_and_never_before
                     assert_eq!(client.read_message().await.body_text().len(), 2000);
                 }
                 let ended = tokio::io::copy(&mut client.stream, &mut tokio::io::sink()).await;
-                if waits || !is_forward_auth {
+                if waits || requests == 0 || !is_forward_auth {
                     assert_eq!(ended.is_err(), is_forward_auth, "{requests} {waits}");
                 }
             }
