@@ -17,6 +17,7 @@ use weir_core::{CompanionKind, KeyHash, Period, RowKey, Rule, RuleId, UnixMillis
 use super::counter_rows::{CounterTableScanner, RowOwnerIndex};
 use super::family::RuleFamily;
 use crate::Node;
+use crate::views::PeersView;
 
 /// The maximum number of rows whose per-replica counts are fetched in one batch.
 const BATCH_ROWS_MAX: usize = 1_000;
@@ -89,9 +90,21 @@ pub(crate) async fn read_usage(
                         .contains(&row.period)
             })
     };
+    let mut timely_periods = RuleFamily::find(&rules, &rule)
+        .map(|family| node.limiter().clients().reported_periods(family.rule))
+        .unwrap_or_default();
+    timely_periods.retain(|period| !late_periods.contains(period));
+    let members = node.peers();
     for (replica, all) in &unmetered {
+        let is_gateway = is_known_gateway(&members, replica);
         for UnmeteredHits { limits, meters } in all {
-            if without_meters.contains(replica)
+            // A gateway without the report would have made the period late. The first meter row of a new gateway can
+            // arrive after its limit rows, or after the scan.
+            let writes_meters = is_gateway
+                && limits
+                    .iter()
+                    .all(|(at, _)| timely_periods.contains(&source_rows[*at].period));
+            if (!writes_meters && without_meters.contains(replica))
                 || limits.iter().all(|(at, _)| predates_meter(&source_rows[*at]))
             {
                 for &(at, hits) in meters {
@@ -263,6 +276,15 @@ async fn find_unmetered_hits(
         }
     }
     found
+}
+
+/// Returns whether `replica` is one of `members`, and not an embedded node.
+fn is_known_gateway(members: &PeersView, replica: &ReplicaId) -> bool {
+    members.peers.iter().chain([&members.this.node]).any(|member| {
+        member.node_id == replica.node.as_str()
+            && member.generation == replica.generation.0
+            && member.admin_address.is_some()
+    })
 }
 
 /// Returns those of `replicas` that have no count in any of `rows`.

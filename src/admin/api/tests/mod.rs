@@ -33,6 +33,9 @@ mod usage_rows;
 const FAKE_NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 
 struct FakeNode {
+    admin_address: Option<String>,
+    /// The generation of the replica that has all counts. That of the node itself is 1.
+    counting_generation: Generation,
     unready_reasons: Vec<String>,
     limiter: Limiter,
     requested_sync_modes: Mutex<Vec<SyncMode>>,
@@ -61,6 +64,8 @@ impl FakeNode {
             )
         };
         Self {
+            admin_address: None,
+            counting_generation: Generation(7),
             unready_reasons: Vec::new(),
             limiter: Limiter::new(
                 vec![rule],
@@ -109,7 +114,7 @@ impl Node for FakeNode {
             node_id: "a".into(),
             generation: 1,
             gossip_address: None,
-            admin_address: None,
+            admin_address: self.admin_address.clone(),
             listen_address: None,
             state: NodeState::Live,
             last_row_age_ms: None,
@@ -151,7 +156,7 @@ impl Node for FakeNode {
     async fn row_counts(&self, rows: Vec<RowRef>) -> Vec<RowCounts> {
         let replica = ReplicaId {
             node: "a".parse().unwrap(),
-            generation: Generation(7),
+            generation: self.counting_generation,
         };
         let own = |row| RowCount {
             replica: replica.clone(),

@@ -64,6 +64,7 @@ async fn usage_rows(
     node: &Arc<dyn Node>,
     time: UnixMillis,
     now: UnixMillis,
+    late_periods: &[Period],
 ) -> Vec<(u128, Arc<str>, u64, u64)> {
     let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
     let rule = (node.limiter().rules(), "plan".to_owned());
@@ -72,7 +73,7 @@ async fn usage_rows(
         &CounterTableScanner::new(),
         rule,
         now,
-        &[],
+        late_periods,
         window,
         |_, _| true,
     )
@@ -155,7 +156,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
             }
             for time in [now, minute.start.minus(Duration::from_millis(1))] {
                 let (rows, start) = (
-                    usage_rows(&node, time, now).await,
+                    usage_rows(&node, time, now, &[]).await,
                     Period::Minute.window_at(time).start,
                 );
                 for client in 1..4 {
@@ -175,4 +176,45 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
         }
     }
     assert!(overage > 100 && finished > 100, "{overage} {finished}");
+}
+
+#[tokio::test]
+async fn limit_rows_are_billed_only_for_a_replica_that_may_lack_the_report() {
+    let admin = Some("127.0.0.1:9001");
+    for (case, admin, generation, late_periods, billed) in [
+        (
+            "a gateway whose first meter row is in transit",
+            admin,
+            1,
+            &[][..],
+            0,
+        ),
+        ("a gateway without the report", admin, 1, &[Period::Minute], 1),
+        ("an earlier process", admin, 0, &[], 1),
+        ("an embedded node", None, 1, &[], 1),
+    ] {
+        let node = FakeNode {
+            admin_address: admin.map(str::to_owned),
+            counting_generation: Generation(generation),
+            ..FakeNode::new()
+        };
+        let properties = RuleProperties {
+            reports_usage: true,
+            ..RuleProperties::default()
+        };
+        let mut rule = Rule::new("plan", parse_limits("4/minute"));
+        // The limit rows of other rules also stand in whenever the period is late.
+        rule.options.shadow = true;
+        let properties = [(rule.name.clone(), properties)].into_iter().collect();
+        node.limiter.clients().set_rules(vec![rule], properties, FAKE_NOW);
+        let charge = Charge {
+            rule: node.limiter.rules().iter().next().unwrap().0,
+            key: KeyHash(1),
+            hits: Hits::ONE,
+        };
+        assert_eq!(node.limiter.check(&[charge], FAKE_NOW).outcome, Outcome::Admitted);
+        let node: Arc<dyn Node> = Arc::new(node);
+        let rows = usage_rows(&node, FAKE_NOW, FAKE_NOW, late_periods).await;
+        assert_eq!(rows.iter().map(|row| row.2).sum::<u64>(), billed, "{case}");
+    }
 }
