@@ -180,6 +180,7 @@ impl Gateway {
                 weir_telemetry::log::info!("configuration reloaded");
                 self.node_parts.reload_stats.record_load_time();
                 self.node_parts.record_meter_ids();
+                self.node_parts.reload_stats.applied.notify_one();
                 self.warn_about_overrides();
                 &self.node_parts.reload_stats.applied_count
             }

@@ -35,13 +35,14 @@ impl NodeParts {
         }
     }
 
-    /// Updates the usage history periodically until the future is dropped.
+    /// Updates the usage history periodically and after reloads, until the future is dropped.
     pub(crate) async fn maintain_history(self: Arc<Self>) {
         self.wait_for_rules().await;
         self.limiter.counters().keep_ended(None);
         let _ = self.cluster.wait_ready().await;
         while self.exchange_usage_history(false).await.is_some() {
-            tokio::time::sleep(UPDATE_INTERVAL).await;
+            // Until the peers learn that a reload has removed a report, their exports lack hits without saying so.
+            let _ = tokio::time::timeout(UPDATE_INTERVAL, self.reload_stats.applied.notified()).await;
         }
     }
 

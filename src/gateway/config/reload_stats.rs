@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use tokio::sync::Notify;
 use weir_core::UnixMillis;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
@@ -13,6 +14,8 @@ use weir_telemetry::problem::Problem;
 pub(crate) struct ReloadStats {
     pub(crate) applied_count: AtomicU64,
     pub(crate) rejected_count: AtomicU64,
+    /// Wakes the task that publishes the usage history after each applied reload.
+    pub(crate) applied: Notify,
     /// The first error of the last reload, if it failed.
     pub(crate) last_error: ArcSwapOption<String>,
     /// Why a changed file is not being loaded.

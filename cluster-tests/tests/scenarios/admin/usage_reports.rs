@@ -256,6 +256,21 @@ async fn a_report_that_is_enabled_during_a_window_keeps_the_earlier_hits() {
 }
 
 #[tokio::test]
+async fn a_node_that_leaves_just_after_losing_its_report_is_billed_and_leaves_a_gap() {
+    cluster_tests::require!(FakeTime);
+    let mut it = UsageReportCluster::start(2).await;
+    it.cluster.write_config(&PLAN_RULE_YAML.replace("true", "false"));
+    it.cluster.nodes[1].reload();
+    it.cluster.nodes[1].await_log("configuration reloaded").await;
+    it.send_and_count_admitted("amy", 4).await;
+    let mut leaving = it.cluster.nodes.remove(1);
+    leaving.terminate();
+    assert!(leaving.await_exit().await.success());
+    it.assert_usage_export("--rule plan", "amy=4", Some("did not report"))
+        .await;
+}
+
+#[tokio::test]
 async fn failed_logins_and_read_only_checks_are_on_no_report() {
     // Each rule with its usage after a successful request and a counted check.
     let rules = [
