@@ -13,6 +13,7 @@ use weir_core::decide::{Limiter, Rules};
 use weir_core::replica::ReplicaId;
 use weir_core::table::RowRef;
 use weir_core::{CompanionKind, KeyHash, Period, RowKey, Rule, RuleId, UnixMillis, Window};
+use weir_node::peers::incarnation;
 
 use super::counter_rows::{CounterTableScanner, RowOwnerIndex};
 use super::family::RuleFamily;
@@ -280,11 +281,8 @@ async fn find_unmetered_hits(
 
 /// Returns whether `replica` is one of `members`, and not an embedded node.
 fn is_known_gateway(members: &PeersView, replica: &ReplicaId) -> bool {
-    members.peers.iter().chain([&members.this.node]).any(|member| {
-        member.node_id == replica.node.as_str()
-            && member.generation == replica.generation.0
-            && member.admin_address.is_some()
-    })
+    let mut members = members.peers.iter().chain([&members.this.node]);
+    members.any(|member| member.admin_address.is_some() && member.incarnation() == incarnation(replica))
 }
 
 /// Returns those of `replicas` that have no count in any of `rows`.
