@@ -316,6 +316,7 @@ impl Gateway {
         if let Some(objects) = self.kubernetes {
             objects.stop().await;
         }
+        self.node_parts.publish_final_history().await;
         match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
                 info!("left the cluster; peers acknowledged the final counts and allowance handoff");

@@ -76,16 +76,26 @@ impl ClusterHandle {
         let text = {
             let mut history = self.lock_coverage_history();
             merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());
-            // If no usage reports are configured, publish an empty history.
-            match history.meters.is_empty() {
-                true => CoverageHistory::default().to_text(),
-                false => history.to_text(),
-            }
+            published_text(&history)
         };
         if published.as_ref() != Some(&text) {
             self.publish(attributes::COVERAGE_HISTORY_KEY, text).await?;
         }
         Ok(missing.into_iter().map(|it| it.0.clone()).collect())
+    }
+
+    /// Publishes this node's history without waiting for a peer. Peers receive it no later than a departure that follows.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`].
+    pub async fn publish_coverage_history(&self) -> Result<(), ClusterError> {
+        let text = {
+            let (members, now, mut history) = (self.members(), wall_clock(), self.lock_coverage_history());
+            self.record_lost_counts(&mut history, &members, now);
+            history.compact(now);
+            published_text(&history)
+        };
+        self.publish(attributes::COVERAGE_HISTORY_KEY, text).await
     }
 
     /// Returns the reasons why the usage report of `rule` may be missing hits in `window`. `report` is its ID in
@@ -194,6 +204,14 @@ impl ClusterHandle {
     fn lock_coverage_history(&self) -> MutexGuard<'_, CoverageHistory> {
         let history = self.coverage_history.lock();
         history.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the text of `history` for the peers. A node without usage reports publishes an empty history.
+fn published_text(history: &CoverageHistory) -> String {
+    match history.meters.is_empty() {
+        true => CoverageHistory::default().to_text(),
+        false => history.to_text(),
     }
 }
 

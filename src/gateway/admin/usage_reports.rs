@@ -46,6 +46,15 @@ impl NodeParts {
         }
     }
 
+    /// Publishes the usage history of a node that is about to leave. The next periodic update would be too late, and one in
+    /// progress may still be waiting for a peer.
+    pub(crate) async fn publish_final_history(&self) {
+        if self.cluster.ready() && self.has_received_rules() {
+            // The departure reports a stopped gossip thread.
+            let _ = self.cluster.publish_coverage_history().await;
+        }
+    }
+
     /// Records the IDs of the windows for which the current rules report usage.
     pub(crate) fn record_meter_ids(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());

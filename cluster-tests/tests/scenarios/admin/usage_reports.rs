@@ -271,6 +271,35 @@ async fn a_node_that_leaves_just_after_losing_its_report_is_billed_and_leaves_a_
 }
 
 #[tokio::test]
+async fn a_node_that_leaves_just_after_its_table_overflows_leaves_a_gap() {
+    cluster_tests::require!(FakeTime);
+    let mut it = UsageReportCluster::start(2).await;
+    it.cluster
+        .write_config(&format!("{PLAN_RULE_YAML}limits: {{max_keys: 1024}}\n"));
+    it.cluster.nodes[1].terminate();
+    assert!(it.cluster.nodes[1].await_exit().await.success());
+    it.cluster.nodes[1].start();
+    it.cluster.await_formed().await;
+    it.await_complete_report().await;
+
+    let mut leaving = it.cluster.nodes.remove(1);
+    let mut connection = RawConnection::open(leaving.proxy_address())
+        .await
+        .expect("the node listens");
+    for client in 0..1_100 {
+        let status = connection.get("", &client.to_string(), "").await;
+        assert_eq!(status.expect("it answers"), 200);
+    }
+    drop(connection);
+    leaving.terminate();
+    assert!(leaving.await_exit().await.success());
+    let output = it.run_weir("usage --rule plan --require-complete").await;
+    let warnings = lossy_utf8(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{warnings}");
+    assert!(warnings.contains("a counter table was full"), "{warnings}");
+}
+
+#[tokio::test]
 async fn failed_logins_and_read_only_checks_are_on_no_report() {
     // Each rule with its usage after a successful request and a counted check.
     let rules = [
