@@ -159,7 +159,13 @@ MUTATIONS = [
         "false",
         "tests::pools::a_new_arbiter_grants_no",
     ),
-    Mutation("no-poll-of-slow-nodes", "lease/pool/ledger/mod.rs", "lagging.len() > 1", "$ && !ON", FAULTY_NODE),
+    Mutation(
+        "no-poll-of-slow-nodes",
+        "lease/pool/ledger/mod.rs",
+        "lagging.len() > 1",
+        "$ && !ON",
+        "directed::the_slots_of_two_slow_nodes",
+    ),
     Mutation(
         "first-round-denies-slots",
         "lease/pool/ledger/rounds.rs",

@@ -98,6 +98,33 @@ fn a_throttled_arbiter_without_a_backlog_stops_delaying_other_nodes() {
 }
 
 #[test]
+fn the_slots_of_two_slow_nodes_stay_taken() {
+    for slow in [[0, 1], [0, 2]] {
+        for (holder, other) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+            // These seeds vary the speed of the slow nodes.
+            for seed in [0, 12, 24] {
+                let mut scenario =
+                    Scenario::three_nodes(Situation::SlowCluster, &slow, LimitType::Concurrency, 12);
+                scenario.seed = seed;
+                for client in 0..20 {
+                    scenario.add_burst(client, holder, SITUATION_STARTS_AT - SECOND);
+                }
+                for client in 0..20 {
+                    scenario.add_burst(client.into(), other, SITUATION_STARTS_AT + client * 230 * MS);
+                }
+                let replies = simulate(&scenario).replies;
+                let admitted = replies.iter().filter(|reply| reply.kind == ReplyKind::Admitted);
+                assert_eq!(
+                    admitted.count(),
+                    20 * 12,
+                    "seed {seed}, held on {holder}: {scenario}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
 fn the_slots_of_a_crashed_node_cause_no_ban() {
     for (crashed, other) in [(0, 1), (0, 2), (2, 0), (2, 1)] {
         let mut scenario = Scenario::three_nodes(Situation::Crash, &[crashed], LimitType::Concurrency, 5);

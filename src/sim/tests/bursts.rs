@@ -357,12 +357,13 @@ fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
     let mut config = world_config(5, vec![build_rule("r", 100)], 2 * MS);
     (config.link.jitter, config.link.duplication) = (30 * MS, 0.5);
     let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
-    for client in 1..=100 {
+    let durations = [50 * MS, 75 * MS, 200 * MS].into_iter().cycle();
+    for (client, duration) in (1..=300).zip(durations) {
         let admitted = cluster.send_burst(
             &cluster.all_nodes(),
             build_charge(0, 2 * client, 1),
             200,
-            200 * MS,
+            duration,
         );
         assert!(admitted <= 100, "client {client}: {admitted}");
     }

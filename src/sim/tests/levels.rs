@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use weir_core::decide::Outcome;
+use weir_core::KeyHash;
+use weir_core::decide::{Charge, Outcome};
 
 use super::pools::{Cluster, KEY, MS, SECOND, build_charge, build_rule};
 use crate::cluster::fault::Fault;
+use crate::requests::request::Request;
 
 const ZERO_DURATION: Duration = Duration::ZERO;
 /// `w:t`, the only rows that 0.5.0 writes for a bucket.
@@ -204,13 +206,27 @@ fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
 #[test]
 fn tokens_that_are_reported_late_count_as_refilled() {
     let mut cluster = Cluster::new((3, 1), &["100/second burst 120"]);
-    for _ in 0..40 {
+    for round in 0..20 {
+        // Other clients keep the node busy, because a quiet node reports at once.
+        for other in 0..40 {
+            let charge = Charge {
+                key: KeyHash(other),
+                ..build_charge(1)
+            };
+            let request = Request::with_one_charge(charge, ZERO_DURATION);
+            cluster
+                .world
+                .send_request_with_duration(1, request, ZERO_DURATION)
+                .unwrap();
+        }
+        // The report waits for the next tick, which is at another distance in each round.
+        cluster.run_for((100 + 5 * round) * MS);
         cluster.send_requests(1, 9);
         cluster.run_for(115 * MS);
         cluster.send_requests(2, 120);
-        cluster.run_for(2 * SECOND);
+        cluster.run_for(10 * SECOND);
     }
-    assert_eq!(cluster.admitted_count(), 40 * 129);
+    assert_eq!(cluster.admitted_count(), 20 * (40 + 9 + 120));
 }
 
 #[test]
