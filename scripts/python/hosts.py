@@ -87,6 +87,20 @@ def no_request_fails_while_a_node_stops(node: Process, balancer: Process) -> Non
     balancer.await_output(f"{node.name} is DOWN.*code: 503")
 
 
+def an_idle_connection_survives_a_reload(balancer: Process) -> None:
+    """A reload sends SIGUSR1 to the previous HAProxy, which then stops listening."""
+    script = rf"""
+        exec 3<>/dev/tcp/10.0.2.1/80
+        request() {{ printf 'HEAD / HTTP/1.1\r\nHost: weir\r\n\r\n' >&3; sed '/^\r$/q' <&3; }}
+        request
+        kill -USR1 {balancer.pid}
+        while {REQUEST} >/dev/null; do :; done
+        request
+    """
+    responses = run("other-client", script, check=False)
+    assert responses.count("HTTP/1.1 ") == 2, responses
+
+
 def main() -> None:
     binary = weir_binary()
     with tempfile.TemporaryDirectory() as directory, chdir(directory), ExitStack() as stack:
@@ -106,12 +120,14 @@ def main() -> None:
             run(name, "nft --file nftables.conf")
         nodes = [start(name, "weir run --config weir.yaml") for name in NODES]
         for name in NODES:
+            run(name, block("until curl").text)
             await_healthy_cluster(name)
         balancer = start("balancer", "haproxy -db -f haproxy.cfg")
         wait_until("the balancer serves", lambda: run("other-client", REQUEST, check=False) == "200")
         only_the_balancer_reaches_the_nodes()
         the_loop_shows_one_limit_per_client()
         no_request_fails_while_a_node_stops(nodes[0], balancer)
+        an_idle_connection_survives_a_reload(balancer)
     print("hosts: docs/cluster.md works as written")
 
 
