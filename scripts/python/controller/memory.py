@@ -37,7 +37,7 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
         for key in ("first", "second"):
             api.apply(objects.make("v1", "Secret", namespace, "last", labels=labels, stringData={"key": key}))
             await_reply(site.address(running), "/last", apikey=key)
-        # The new pod gets no seed. With a peer, both pods would map their counter index, which the baseline does not include.
+        # The new pod gets no seed. With a peer, both pods would map their counter index, unlike in the baseline.
         site.config = {"cluster": {"gossip": "127.0.1.2:7946"}}
         for name, pod in (("running", running), ("new", site.pod(2))):
             growth = pod.peak_resident_bytes() - before
