@@ -4069,3 +4069,5 @@ const _: () = { fn pin() where crate::unnamed::node::CompletedWaits: std::defaul
 // Added by commit f6e9e93f: nothing.
 
 // Added by commit e46e5222: nothing.
+
+// Added by commit c7536c58: nothing.
