@@ -138,6 +138,11 @@ pub trait Node: Send + Sync + 'static {
     /// # Errors
     /// The roster is unavailable; the message gives the reason.
     async fn roster(&self) -> Result<RosterView, String>;
+    /// Returns the reasons why the settings do not guarantee the limit for `_roster`.
+    #[doc(hidden)]
+    fn roster_warnings(&self, _roster: &RosterView) -> Vec<String> {
+        Vec::new()
+    }
     /// Declares that `node` has permanently left the cluster, and that its process has stopped.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use weir_core::text::{sanitize_json, sanitize_lines};
+use weir_core::text::{sanitize, sanitize_json, sanitize_lines};
 
 /// The exit code of a command that either succeeds or fails.
 pub(crate) fn exit_code_for(is_success: bool) -> ExitCode {
@@ -52,4 +52,11 @@ fn write_stdout(text: &str) -> anyhow::Result<()> {
 /// Prints a line to standard error, with control characters escaped. Write errors are ignored.
 pub(crate) fn print_err(line: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{}", sanitize_lines(&line.to_string()));
+}
+
+/// Prints the warnings of a node to standard error.
+pub(crate) fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        print_err(format_args!("warning: {}", sanitize(warning)));
+    }
 }

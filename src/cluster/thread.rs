@@ -18,7 +18,7 @@ use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
-use weir_core::replica::ReplicaId;
+use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
@@ -84,6 +84,7 @@ struct Channels {
     signals: Signals,
     status: Arc<ArcSwap<ClusterStatus>>,
     lease_health: Arc<ArcSwap<LeaseHealth>>,
+    awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
 }
 
 impl GossipThread {
@@ -184,6 +185,7 @@ impl GossipThread {
             flusher: signals.flusher.clone(),
             status: Arc::clone(&status),
             lease_health: Arc::default(),
+            awaited_addresses: Arc::default(),
             view: view.clone(),
             mode: mode.clone(),
             limit_changes: limits,
@@ -213,6 +215,7 @@ impl GossipThread {
             signals,
             status,
             lease_health: Arc::clone(&handle.lease_health),
+            awaited_addresses: Arc::clone(&handle.awaited_addresses),
         };
         let body = move || {
             // A panic must not leave a node that serves requests but no longer gossips.
@@ -323,6 +326,7 @@ impl GossipThread {
             readiness: Readiness::new(channels.signals.ready, false, self.join_grace),
             status: channels.status,
             lease_health: channels.lease_health,
+            awaited_addresses: channels.awaited_addresses,
             next_status_at: Duration::ZERO,
             leave_reply: None,
             postponed_frames: VecDeque::new(),

@@ -247,14 +247,20 @@ impl Api {
     }
 
     pub(super) async fn get_roster(&self) -> ApiResult {
-        Ok(ok(&self.node.roster().await.map_err(AdminError::Unavailable)?))
+        let result = self.node.roster().await.map_err(AdminError::Unavailable)?;
+        let warnings = self.node.roster_warnings(&result);
+        Ok(ok(&WithWarnings { result, warnings }))
     }
 
     pub(super) async fn forget_node(&self, call: EndpointCall) -> ApiResult {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
         struct ForgetNodeRequest {
+            #[serde(deserialize_with = "id_or_address")]
             node: NodeId,
+        }
+        fn id_or_address<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
+            NodeId::from_id_or_address(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
         }
         let ForgetNodeRequest { node } =
             read_json(call.request.into_body(), "{\"node\":\"NODE_ID\"}").await?;

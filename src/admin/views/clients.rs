@@ -139,7 +139,7 @@ pub struct OverrideChange {
     pub unaware: Vec<String>,
 }
 
-/// The response to a reset, a ban or another change for one client, or a list of such changes.
+/// The response to a reset, a ban or another change for one client, a list of such changes, or the roster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WithWarnings<T> {
     /// The result of the change.

@@ -210,7 +210,8 @@ pub enum RosterCommand {
     /// Its share is redistributed starting with the next windows. Make sure that its process has stopped: if
     /// the node is only partitioned, the cluster can admit up to twice the limit.
     Forget {
-        /// ID of the node to remove.
+        /// ID of the node to remove, or the address of a listed node that has not answered.
+        #[arg(value_parser = NodeId::from_id_or_address)]
         node: NodeId,
     },
 }

@@ -1,11 +1,12 @@
 //! `weir roster`: lists the members of the bounded mode roster, or removes one.
 
 use http::Method;
-use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
+use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, WithWarnings};
+use weir_core::replica::NodeId;
 use weir_core::text::sanitize;
 
 use crate::args::{RosterArgs, RosterCommand};
-use crate::output::print;
+use crate::output::{print, print_warnings};
 
 /// Shows the roster of the node at `--admin`, or removes a node from it.
 ///
@@ -15,8 +16,10 @@ pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
     match &args.command {
         None | Some(RosterCommand::List) => {
-            let roster: RosterView = node.call(Method::GET, "/v1/roster", None::<()>).await?;
-            print(format_roster(&roster))
+            let roster: WithWarnings<RosterView> = node.call(Method::GET, "/v1/roster", None::<()>).await?;
+            print(format_roster(&roster.result))?;
+            print_warnings(&roster.warnings);
+            Ok(())
         }
         Some(RosterCommand::Forget { node: removed }) => {
             let body = serde_json::json!({ "node": removed });
@@ -70,6 +73,9 @@ fn member_label(member: &MemberView, members: &[MemberView]) -> String {
 fn describe_member(member: &MemberView) -> String {
     if let Some(until) = &member.departed_until {
         return format!("takes no share of windows after {until}");
+    }
+    if NodeId::from_id_or_address(&member.node_id).is_ok_and(|node| node.is_address()) {
+        return format!("listed in seeds or DNS, no answer since {}", member.from);
     }
     let mut text = match &member.dead_since {
         Some(since) => format!("dead since {since}"),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_core::bounded::ListedAnswer;
 use weir_core::membership::{Member, Presence};
 use weir_core::replica::ReplicaId;
 
@@ -123,6 +124,20 @@ impl ContactLog {
         silent.sort_by_key(|it| it.address);
         silent.dedup_by_key(|it| it.address);
         silent
+    }
+
+    /// Returns each address of `listings` with its answer. `senders` have sent a message since they were last contacted.
+    pub(super) fn answers<'a>(
+        &'a self,
+        listings: impl Iterator<Item = Listing<'a>>,
+        senders: &'a BTreeSet<SocketAddr>,
+    ) -> impl Iterator<Item = (SocketAddr, ListedAnswer)> {
+        let addresses = listings.flat_map(|listing| self.family_in_use(listing.addresses));
+        addresses.map(|address| match self.owners.get(address) {
+            Some(owner) => (*address, ListedAnswer::From(owner.replica.clone())),
+            None if senders.contains(address) => (*address, ListedAnswer::Unidentified),
+            None => (*address, ListedAnswer::Silent),
+        })
     }
 
     /// Returns the `addresses` of the IP version with more answers. A name can list each node with both, and one is enough.

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use rand::Rng;
+use weir_core::bounded::ListedNodes;
 use weir_io::resolver::{CacheBypassFlags, ResolveError};
 
 use super::contacts::Listing;
@@ -285,12 +286,20 @@ impl Scheduler {
         })
     }
 
+    /// Returns the seeds and DNS names that have never been resolved.
+    pub(super) fn unresolved_names(&self) -> impl Iterator<Item = &str> {
+        let names = self.sources.iter().filter(|source| !source.is_literal_address);
+        names
+            .filter(|source| source.addresses.is_empty())
+            .map(|source| source.name.as_str())
+    }
+
     /// Returns the known addresses of this node.
     pub(super) fn local_addresses(&self) -> &BTreeSet<SocketAddr> {
         &self.local_addresses
     }
 
-    /// Returns the current results of the lookups, without the silent addresses.
+    /// Returns the current results of the lookups, without the answers of the listed addresses.
     pub(super) fn status(&self) -> DiscoveryStatus {
         let distinct = self.listed();
         // Count this node even if no source lists it. Otherwise, a single seed that names another node would look like a
@@ -303,6 +312,7 @@ impl Scheduler {
             addresses: distinct.len() + usize::from(lacks_own),
             listed: distinct.into_iter().collect(),
             silent: Vec::new(),
+            listed_nodes: ListedNodes::new(),
             names: names.map(PeerSource::status).collect(),
             lookups: [("answered", answered), ("nothing", nothing), ("failed", failed)],
             alone_since: self.alone_since,

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_core::bounded::ListedNodes;
 use weir_core::replica::ReplicaId;
 
 /// A snapshot of the state of peer discovery.
@@ -21,6 +22,8 @@ pub struct DiscoveryStatus {
     pub(crate) listed: Vec<SocketAddr>,
     /// The listed addresses at which no member answers.
     pub(crate) silent: Vec<SilentAddress>,
+    /// The other listed nodes, including the names that have no address yet.
+    pub(crate) listed_nodes: ListedNodes,
     /// Whether every source of peer addresses lists only this node. Also true if there are no sources. For a DNS name, two
     /// consecutive answers must list only this node.
     pub(crate) dns_lists_only_self: bool,

@@ -11,7 +11,9 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_config::Config;
+use weir_core::bounded::{ListedAnswer, ListedNodes};
 use weir_core::membership::ClusterView;
+use weir_core::replica::NodeId;
 use weir_telemetry::log::{debug, info, warn};
 
 use super::advertise::{KnownPeers, Routes, is_on_this_host};
@@ -91,6 +93,8 @@ impl Discovery {
             first_message_at: None,
             status,
         };
+        // Bounded mode must know the listed nodes before this task first runs.
+        discovery.publish_status();
         (discovery, receiver)
     }
 
@@ -171,13 +175,27 @@ impl Discovery {
             senders.remove(&address);
             false
         });
-        // Debian resolves a host's own name to loopback, where a node with a specific address does not listen.
-        let is_own_name = address.ip().is_loopback()
-            && !self.bound.ip().is_loopback()
-            && address.port() == self.bound.port();
-        if !is_own_name {
+        if !self.is_own_name(address) {
             self.contacts.record_contact(address, now);
         }
+    }
+
+    /// Debian resolves a host's own name to loopback, where a node with a specific address does not listen.
+    fn is_own_name(&self, address: SocketAddr) -> bool {
+        address.ip().is_loopback() && !self.bound.ip().is_loopback() && address.port() == self.bound.port()
+    }
+
+    /// Returns the listed nodes other than this one.
+    fn listed_nodes(&self) -> ListedNodes {
+        let senders = self.senders.borrow();
+        let is_own =
+            |address| self.scheduler.local_addresses().contains(&address) || self.is_own_name(address);
+        let answers = self.contacts.answers(self.scheduler.listings(), &senders);
+        let others = answers.filter(|(address, _)| !is_own(*address));
+        let others = others.map(|(address, answer)| (NodeId::of_address(&address.to_string()), answer));
+        let unresolved = self.scheduler.unresolved_names();
+        let unresolved = unresolved.map(|name| (NodeId::of_address(name), ListedAnswer::Silent));
+        others.chain(unresolved).collect()
     }
 
     /// Records which addresses have answered, and publishes those of this node.
@@ -222,6 +240,7 @@ impl Discovery {
     fn publish_status(&self) {
         let status = DiscoveryStatus {
             silent: self.contacts.silent(self.scheduler.listings()),
+            listed_nodes: self.listed_nodes(),
             ..self.scheduler.status()
         };
         let previous = Arc::clone(&self.status.borrow());

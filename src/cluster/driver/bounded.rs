@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
-use weir_core::bounded::{Escrow, EscrowStats, EscrowStatus, ForgetError, RosterConfig, ShareTable};
+use weir_core::bounded::{
+    Escrow, EscrowStats, EscrowStatus, ForgetError, ListedNodes, RosterConfig, ShareTable,
+};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::membership::{ClusterView, ModeVersion};
@@ -83,6 +85,10 @@ impl EscrowDriver {
         }
     }
 
+    pub(crate) fn handle_listed_nodes(&mut self, nodes: ListedNodes) {
+        self.escrow.handle_listed_nodes(nodes);
+    }
+
     pub(crate) fn handle_cluster_view(&mut self, view: &ClusterView, now: Now) {
         self.escrow.handle_members(view.sights(), now.wall);
     }
@@ -130,6 +136,10 @@ impl EscrowDriver {
         self.escrow.status()
     }
 
+    pub(crate) fn awaited_addresses(&self) -> Vec<NodeId> {
+        self.escrow.awaited_addresses()
+    }
+
     pub(crate) fn stats(&self) -> EscrowStats {
         self.escrow.reading()
     }
@@ -157,12 +167,18 @@ impl EscrowDriver {
 /// Returns the roster settings from the configuration.
 pub(crate) fn roster_config(config: &Config) -> RosterConfig {
     let listen = config.cluster.join_grace;
+    let requires_all_nodes = config.bounded.requires_all_nodes();
+    // DNS can list only this node while the pods that have spent the current windows are restarting.
+    let may_have_had_peers = requires_all_nodes && !config.cluster.dns.is_empty();
     let config = &config.bounded;
     RosterConfig {
         skew: config.skew,
-        min_roster: usize::try_from(config.min_roster).unwrap_or(usize::MAX),
+        min_roster: match requires_all_nodes {
+            true => RosterConfig::ALL_NODES,
+            false => config.min_roster as usize,
+        },
         listen,
-        strict_start: config.strict_start,
+        strict_start: config.strict_start || may_have_had_peers,
         retire_on_restart: config.retire_on_restart,
         forget_after: config.forget_after,
     }

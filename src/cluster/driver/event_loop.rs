@@ -100,6 +100,7 @@ pub(crate) struct Driver {
     pub(crate) readiness: Readiness,
     pub(crate) status: Arc<ArcSwap<ClusterStatus>>,
     pub(crate) lease_health: Arc<ArcSwap<LeaseHealth>>,
+    pub(crate) awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
     pub(crate) next_status_at: Duration,
     pub(crate) leave_reply: Option<oneshot::Sender<()>>,
 }
@@ -219,6 +220,7 @@ impl Driver {
         self.readiness
             .set_missing_from_dns(discovery.dns_omits_self, self.clock.monotonic());
         self.escrow.handle_dns_node_count(discovery.dns_node_count);
+        self.escrow.handle_listed_nodes(discovery.listed_nodes.clone());
     }
 
     async fn receive_datagram_batch(&mut self) -> bool {
@@ -291,6 +293,8 @@ impl Driver {
             self.status.store(Arc::new(self.current_status(now)));
             self.lease_health
                 .store(Arc::new(self.replication.lease_health(now)));
+            self.awaited_addresses
+                .store(Arc::new(self.escrow.awaited_addresses()));
         }
         let replication = &self.replication;
         let became_ready = self.readiness.update(now.monotonic, || {

@@ -61,6 +61,7 @@ pub struct ClusterHandle {
     pub(super) flusher: Flusher,
     pub(super) status: Arc<ArcSwap<ClusterStatus>>,
     pub(super) lease_health: Arc<ArcSwap<LeaseHealth>>,
+    pub(super) awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
     pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
     pub(super) monitored_values: watch::Receiver<MonitoredValues>,
@@ -119,6 +120,13 @@ impl ClusterHandle {
     #[must_use]
     pub fn lease_health(&self) -> Arc<LeaseHealth> {
         self.lease_health.load_full()
+    }
+
+    /// Returns the addresses of the listed nodes that must answer before this node takes a share in bounded mode.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaited_addresses(&self) -> Arc<Vec<NodeId>> {
+        self.awaited_addresses.load_full()
     }
 
     /// Returns all known replicas, including this one and recently dead ones, sorted by node and generation. Omits a

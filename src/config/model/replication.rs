@@ -86,7 +86,7 @@ pub struct BoundedConfig {
     pub wait: Duration,
     /// Whether `wait` is extended by the round-trip time to peers. True unless a duration is configured for `wait`.
     pub wait_follows_round_trip: bool,
-    /// The number of members that a new cluster needs before it assigns its first shares.
+    /// The number of members that a new cluster needs before it assigns its first shares. `u32::MAX` stands for `all`.
     pub min_roster: u32,
     /// Whether a new cluster also needs a majority of the nodes in `cluster.dns` before it assigns its first shares. True if
     /// `min_roster` was not configured.

@@ -41,6 +41,47 @@ fn a_full_section_becomes_the_values_it_says_and_reads_back() {
 }
 
 #[test]
+fn min_roster_all_reads_back() {
+    let config = load("bounded: {min_roster: all}\ncluster: {dns: 'peers:7946'}");
+    assert!(config.bounded.requires_all_nodes() && !config.bounded.min_roster_by_dns);
+    let json = config.to_unredacted_json().to_string();
+    assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
+}
+
+#[test]
+fn a_bounded_cluster_that_can_start_without_all_its_nodes_gets_a_warning() {
+    let three = "seeds: ['127.0.0.1:7946', '127.0.0.1:7947', '127.0.0.1:7948']";
+    for (mode, cluster, bounded, is_warned) in [
+        ("bounded", three, "", true),
+        ("bounded", three, "min_roster: 2", true),
+        ("bounded", three, "min_roster: 3", false),
+        ("bounded", three, "min_roster: all", false),
+        ("gossip", three, "", false),
+        ("bounded", "", "", false),
+        (
+            "bounded",
+            "seeds: ['a.example.com:7946', 'b:7946']",
+            "min_roster: 2",
+            false,
+        ),
+        ("bounded", "seeds: ['ab:7946', 'b:7946']", "min_roster: 2", true),
+        ("bounded", "dns: 'peers:7946'", "", true),
+        ("bounded", "dns: 'peers:7946'", "min_roster: 3", true),
+        ("bounded", "dns: 'peers:7946'", "min_roster: all", false),
+    ] {
+        let text = prepend_base_yaml(&format!(
+            "sync: {{mode: {mode}}}\ncluster: {{{cluster}}}\nbounded: {{{bounded}}}\nrules: [{{name: a, windows: 5/minute}}]"
+        ));
+        let warnings = super::warnings::collect_warnings(&text);
+        assert_eq!(
+            warnings.iter().any(|it| it.contains("`min_roster: all`")),
+            is_warned,
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn skew_is_a_second_at_most_and_the_roster_a_majority_unless_said_otherwise() {
     let bounded = load("sync: {max_clock_skew: 300ms}").bounded;
     assert_eq!(
@@ -117,7 +158,7 @@ fn values_out_of_bounds_are_refused_with_the_remedy() {
         ),
         (
             "bounded: {min_roster: 0}",
-            "bounded.min_roster: `0` is out of range; use 1 to 1000",
+            "bounded.min_roster: `0` is out of range; use 1 to 1000, or `all`",
         ),
         (
             "bounded: {forget_after: 59s}",

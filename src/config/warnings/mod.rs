@@ -18,6 +18,7 @@
 //! - `probe`: sample requests, and the routes that they reach.
 //! - `spellings`: restrictions that letter case, a trailing slash or HEAD avoids.
 //! - `deployment`: node settings.
+//! - `partial_start`: bounded mode that can start without all nodes.
 //! - `unused`: settings that another one disables.
 //! - `empty`: empty values.
 
@@ -32,6 +33,7 @@ mod headers;
 mod key_sources;
 mod llm;
 mod open_routes;
+mod partial_start;
 mod paths;
 mod precedence;
 mod probe;
@@ -94,6 +96,7 @@ impl Config {
         check_access(self, &mut warnings);
         spellings::check(self, &mut warnings);
         deployment::check(self, &mut warnings);
+        partial_start::check(self, &mut warnings);
         unused::check(self, &mut warnings);
         empty::check(&mut warnings);
         warnings.entries

@@ -23,16 +23,16 @@ pub enum NoShareReason {
         /// This replica's start time plus the maximum clock skew.
         after: UnixMillis,
     },
-    /// No roster record has been received from a member.
-    #[error("no roster record received from member {member}{}", dead_since_suffix(.since))]
+    /// No roster record has been received from a member, or from the node at a listed address.
+    #[error("{}", missing_text(.member, .since))]
     Missing {
         /// The member whose record is missing.
         member: ReplicaId,
         /// The time since which the member has been considered dead, if it is.
         since: Option<UnixMillis>,
     },
-    /// The newest record received from a member does not list this replica.
-    #[error("member {member} has not added this node to its roster yet{}", dead_since_suffix(.since))]
+    /// The newest record received from a member does not list this replica, or lists other members while this replica joins.
+    #[error("the roster of member {member} does not match this node's yet{}", dead_since_suffix(.since))]
     Unlisted {
         /// The member that does not list this replica.
         member: ReplicaId,
@@ -88,6 +88,20 @@ pub enum NoShareReason {
     /// There are more members than a roster can hold, so it is incomplete.
     #[error("the roster is full")]
     Full,
+}
+
+fn missing_text(member: &ReplicaId, since: &Option<UnixMillis>) -> String {
+    let node = &member.node;
+    if node.is_address() {
+        format!(
+            "the listed node {node} has not answered; start it, or run `weir roster forget {node}` if it is not running"
+        )
+    } else {
+        format!(
+            "no roster record received from member {member}{}",
+            dead_since_suffix(since)
+        )
+    }
 }
 
 fn dead_since_suffix(since: &Option<UnixMillis>) -> String {

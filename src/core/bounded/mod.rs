@@ -31,7 +31,7 @@ pub use escrow::{
 pub use handoff::{Handoff, HandoffEntry, HandoffError, HandoffRecord, HandoffState, choose_successor};
 pub use ineligibility::NoShareReason;
 pub use record::{RecordError, RosterRecord};
-pub use roster::{MemberStatus, Roster, RosterConfig};
+pub use roster::{ListedAnswer, ListedNodes, MemberStatus, Roster, RosterConfig};
 pub use share::{Membership, ShareTable, replica_hash, token_contention_priority};
 pub use share_source::{NoShares, Shares};
 pub use tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest, token_allowance};

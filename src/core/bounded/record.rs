@@ -1,7 +1,7 @@
 //! The atomic, versioned record in which a replica publishes its roster.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -29,7 +29,8 @@ pub struct RosterRecord {
     /// Whether the owner has ever taken a share.
     #[serde(default)]
     pub active: bool,
-    /// The last addresses of dead members, so that nodes that join later can recognize their restarts.
+    /// The last addresses of dead members, so that nodes that join later can recognize their restarts. An entry for the owner
+    /// itself says that it has joined with `min_roster: all`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "entries")]
     pub addresses: BTreeMap<ReplicaId, SocketAddr>,
 }
@@ -54,6 +55,21 @@ impl RosterRecord {
     pub const ENTRIES_MAX: usize = 256;
     /// The maximum serialized size, assuming the longest entries: a node ID of 64 bytes and two numbers of 20 digits.
     pub const BYTES_MAX: usize = 2 * Self::ENTRIES_MAX * 112 + 256;
+
+    /// Returns whether `owner`, whose record this is, knows every replica that may hold a share.
+    pub(super) fn has_joined(&self, owner: &ReplicaId) -> bool {
+        self.active || self.addresses.contains_key(owner)
+    }
+
+    /// Records that `owner` has joined, and takes no share of windows that start up to `too_early`. The marker is an address,
+    /// because this released struct cannot gain a field. Every release prefers the address that membership reports.
+    pub(super) fn mark_joined(&mut self, owner: &ReplicaId, too_early: UnixMillis) {
+        self.addresses
+            .insert(owner.clone(), (Ipv4Addr::UNSPECIFIED, 0).into());
+        self.members
+            .entry(owner.clone())
+            .and_modify(|own| *own = too_early.max(*own));
+    }
 
     /// Serializes the record as JSON, for a membership key-value pair. Omits the addresses if they would make it too long.
     #[must_use]

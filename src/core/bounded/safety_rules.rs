@@ -12,6 +12,8 @@ pub(super) struct SafetyRules {
     pub(super) wait_skew_after_boot: bool,
     /// The first share is taken only after `min_roster` nodes have joined.
     pub(super) require_min_roster: bool,
+    /// A replica joins only when every member lists the same members.
+    pub(super) require_agreement_to_join: bool,
     /// A replica that has announced its departure takes no more shares.
     pub(super) stop_shares_on_leave: bool,
     /// A grantor deducts tokens before their grant becomes visible.
@@ -31,6 +33,7 @@ impl SafetyRules {
         count_departed_members: true,
         wait_skew_after_boot: true,
         require_min_roster: true,
+        require_agreement_to_join: true,
         stop_shares_on_leave: true,
         deduct_before_grant: true,
         wait_for_leaver_log: true,

@@ -277,6 +277,10 @@ impl Node for NodeParts {
         Ok(super::roster::roster_view(&status))
     }
 
+    fn roster_warnings(&self, roster: &RosterView) -> Vec<String> {
+        super::roster::warnings(&self.config.load(), roster)
+    }
+
     async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError> {
         super::roster::forget(&self.cluster, node).await
     }

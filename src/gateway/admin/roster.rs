@@ -1,8 +1,11 @@
 //! The roster as the admin API shows it.
 
+use std::collections::BTreeSet;
+
 use weir_admin::AdminError;
 use weir_admin::views::{ForgetView, HandoffView, MemberView, RosterView, ShareView, rfc3339};
 use weir_cluster::{ClusterError, ClusterHandle};
+use weir_config::Config;
 use weir_core::bounded::{EscrowStatus, ForgetError, HandoffStatus, MemberStatus, PeriodStatus};
 use weir_core::replica::{NodeId, ReplicaId};
 
@@ -15,6 +18,17 @@ pub(crate) fn roster_view(status: &EscrowStatus) -> RosterView {
         inherited: status.inherited.iter().map(ReplicaId::to_string).collect(),
         wills: status.wills.iter().map(handoff_view).collect(),
     }
+}
+
+/// Returns the reasons why `config` does not guarantee the limit for `roster`.
+pub(crate) fn warnings(config: &Config, roster: &RosterView) -> Vec<String> {
+    let members = roster
+        .members
+        .iter()
+        .filter(|member| member.departed_until.is_none());
+    let nodes = BTreeSet::from_iter(members.map(|member| &member.node_id));
+    let warning = config.partial_start_warning(nodes.len());
+    Vec::from_iter(warning.filter(|_| !roster.shares.is_empty()))
 }
 
 /// Handles `POST /v1/roster/forget`.

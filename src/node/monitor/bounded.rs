@@ -55,7 +55,14 @@ impl Monitor {
         }
         if !denying.is_empty() {
             let rules = join_names(denying.into_iter());
-            problems.push(Problem::NoAllowance { rules });
+            let awaited = self.cluster.awaited_addresses();
+            problems.push(match awaited.is_empty() {
+                true => Problem::NoAllowance { rules },
+                false => Problem::NoAllowanceUntilAllAnswer {
+                    rules,
+                    addresses: join_names(awaited.iter().map(ToString::to_string)),
+                },
+            });
         }
         let suspended = self.limiter.suspended_rules(now);
         if !suspended.is_empty() {

@@ -7,6 +7,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+/// The maximum length of a DNS name (RFC 1035, section 2.3.4).
+const HOST_BYTES_MAX: usize = 255;
+
 /// The name of a node: 1 to 64 ASCII letters, digits, `-`, `_` and `.`; unique in its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -28,6 +31,36 @@ impl NodeId {
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Returns the stand-in for the unknown ID of the node at `address`, which is `HOST:PORT`. No real ID equals it, and peers
+    /// reject it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_address(address: &str) -> Self {
+        Self(address.into())
+    }
+
+    /// Parses a node ID, or else `HOST:PORT` for [`NodeId::of_address`].
+    #[doc(hidden)]
+    pub fn from_id_or_address(text: &str) -> Result<Self, NodeIdError> {
+        let is_address = text.rsplit_once(':').is_some_and(|(host, port)| {
+            let is_host =
+                (1..=HOST_BYTES_MAX).contains(&host.len()) && host.bytes().all(|b| b.is_ascii_graphic());
+            is_host && port.parse::<u16>().is_ok()
+        });
+        if is_address {
+            Ok(Self::of_address(text))
+        } else {
+            text.parse()
+        }
+    }
+
+    /// Returns whether this is the result of [`NodeId::of_address`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_address(&self) -> bool {
+        self.0.contains(':')
     }
 }
 

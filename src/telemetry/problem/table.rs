@@ -69,6 +69,8 @@ pub enum Problem {
     MemberMissing { missing: u64, members: u64 },
     /// These bounded rules deny all requests, because no reachable node has an allowance for the current window.
     NoAllowance { rules: String },
+    /// Like [`Problem::NoAllowance`], while the cluster's start waits for the nodes at these addresses.
+    NoAllowanceUntilAllAnswer { rules: String, addresses: String },
     /// These bounded rules have denied clients below their limit, because part of the allowance is lost or unreachable.
     AllowanceLost { rules: String },
     /// The cluster has switched to bounded mode, but these rules have an earlier window, the last of which ends at `until`.
@@ -302,6 +304,12 @@ impl Problem {
                 "no-allowance",
                 "bounded mode denies all requests under {rules}, because no reachable node has an allowance for the current window",
                 "`weir roster` shows the cause; to give up the guarantee and serve clients, run `weir mode gossip --now`, or set `when_without_share: gossip` on a rule with its own `mode`",
+            ),
+            Self::NoAllowanceUntilAllAnswer { rules, addresses } => finding!(
+                Now,
+                "no-allowance",
+                "bounded mode denies all requests under {rules}, because `bounded.min_roster: all` waits for listed nodes that have not answered: {addresses}",
+                "start them or repair the network; for a node that is not running, run `weir roster forget ADDRESS`",
             ),
             Self::AllowanceLost { rules } => finding!(
                 Now,

@@ -5,8 +5,9 @@ use weir_admin::views::{BansView, ResetRequest, UnbanView, WithWarnings};
 use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{print_change_outcome, print_text_or_json, print_warnings, rule_path, truncated_table};
+use super::format::{print_change_outcome, print_text_or_json, rule_path, truncated_table};
 use crate::args::LimitsArgs;
+use crate::output::print_warnings;
 use crate::terminal::table_with_header;
 
 /// Prints up to `count` active bans.

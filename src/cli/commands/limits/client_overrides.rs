@@ -5,10 +5,10 @@ use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, Overrides
 use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
 use weir_core::text::sanitize;
 
-use super::format::{print_text_or_json, print_warnings, rule_path, truncated_table};
+use super::format::{print_text_or_json, rule_path, truncated_table};
 use super::units::RuleUnits;
 use crate::args::{ClientArgs, LimitsArgs};
-use crate::output::print_err;
+use crate::output::{print_err, print_warnings};
 use crate::terminal::table_with_header;
 
 const FEATURE_NAME: &str = "changes for single clients";

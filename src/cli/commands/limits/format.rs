@@ -9,7 +9,7 @@ use weir_core::text::sanitize;
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::RuleUnits;
-use crate::output::{print, print_err, print_json};
+use crate::output::{print, print_json, print_warnings};
 use crate::terminal::table_text;
 
 pub(super) fn print_text_or_json(
@@ -35,12 +35,6 @@ pub(super) fn print_change_outcome(
     print_warnings(&response.warnings);
     outcome.map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))?;
     Ok(())
-}
-
-pub(super) fn print_warnings(warnings: &[String]) {
-    for warning in warnings {
-        print_err(format_args!("warning: {}", sanitize(warning)));
-    }
 }
 
 /// Returns the admin API path of a rule, with its name percent-encoded.

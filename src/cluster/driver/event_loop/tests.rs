@@ -114,6 +114,7 @@ impl Harness {
             readiness: Readiness::new(ready, false, Duration::ZERO),
             status: Arc::default(),
             lease_health: Arc::default(),
+            awaited_addresses: Arc::default(),
             next_status_at: Duration::ZERO,
             leave_reply: None,
             postponed_frames: VecDeque::new(),

@@ -14,6 +14,13 @@ use crate::text::format::{duration_json_or, text};
 use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 impl BoundedConfig {
+    /// Returns whether `min_roster` is `all`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requires_all_nodes(&self) -> bool {
+        self.min_roster == ALL_NODES
+    }
+
     /// Returns the maximum wait for tokens, given the round-trip time to the slowest peer.
     #[must_use]
     pub fn wait_at(&self, round_trip: Duration) -> Duration {
@@ -54,16 +61,24 @@ static TOKEN_WAIT_MAX: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["a
 /// The base wait for tokens. It covers scheduling delays and a retransmission, and is short compared with upstream latency.
 const TOKEN_WAIT_BASE: Duration = Duration::from_millis(20);
 
-static MIN_ROSTER_SIZE: Setting<u32> = key("min_roster", Integer(1, 1000))
+static MIN_ROSTER_SIZE: Setting<Option<u32>> = key("min_roster", AnyOf(&[Enum(&["all"]), Integer(1, 1000)]))
     .doc(
-        "Members required to bootstrap a cluster. Set it on every node to a majority of the maximum \
-         cluster size; a roster holds at most 256. Set it explicitly if a seed hostname is the node \
-         itself. With `cluster.dns`, a node bootstraps alone only if DNS lists no other node.",
+        "Nodes required to [start a cluster](bounded-mode.md#start-a-cluster). `all` waits for every node in \
+         `cluster.seeds` and `cluster.dns`. With fewer, a restart during a partition can exceed the limit. A roster \
+         holds at most 256.",
     )
     .default_doc("majority of this node, `cluster.seeds` and `cluster.dns` results")
-    // If the value depends on DNS results, it is not known yet.
-    .to_json(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
+    // Older versions reject `all` in a file, but ignore the variable. The chart and the manifests also run those versions.
+    .env_var("WEIR_MIN_ROSTER")
+    .to_json(|config| match &config.bounded {
+        bounded if bounded.requires_all_nodes() => json!("all"),
+        // If the value depends on DNS results, it is not known yet.
+        bounded => json!((!bounded.min_roster_by_dns).then_some(bounded.min_roster)),
+    })
     .into_typed_setting();
+
+/// The value of [`BoundedConfig::min_roster`] for `all`. The released struct cannot gain a field.
+const ALL_NODES: u32 = u32::MAX;
 
 static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
     "forget_after",
@@ -79,8 +94,8 @@ static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
 
 static FIRST_NODE_AWAITS_WINDOW: Setting<bool> = key("strict_start", Boolean)
     .doc(
-        "With `min_roster: 1`, make the first node wait for the next window. Otherwise it may reuse \
-         allowance spent before a crash.",
+        "Make a node that starts alone wait for the next window. Otherwise it may reuse allowance spent before a \
+         crash. Implied by `min_roster: all` with `cluster.dns`.",
     )
     .default("false")
     .to_json(|config| json!(config.bounded.strict_start))
@@ -148,7 +163,10 @@ pub(crate) fn read(
         wait: wait.unwrap_or(TOKEN_WAIT_BASE),
         wait_follows_round_trip: wait.is_none(),
         min_roster_by_dns: min_roster.is_none() && !cluster.dns.is_empty(),
-        min_roster: min_roster.map_or_else(|| seed_majority(cluster), |found| found.value),
+        min_roster: min_roster.map_or_else(
+            || seed_majority(cluster),
+            |found| found.value.unwrap_or(ALL_NODES),
+        ),
         forget_after: section.read(&FORGET_MEMBER_AFTER),
         strict_start: section.read(&FIRST_NODE_AWAITS_WINDOW),
         when_without_share: section.read(&NO_SHARE_POLICY),

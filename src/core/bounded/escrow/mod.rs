@@ -22,7 +22,7 @@ use weir_rules::{Now, Period, SyncMode, UnixMillis};
 use super::handoff::{HandoffError, HandoffRecord, HandoffState};
 use super::ineligibility::NoShareReason;
 use super::record::RosterRecord;
-use super::roster::{Roster, RosterConfig};
+use super::roster::{ListedNodes, Roster, RosterConfig};
 use super::share::ShareTable;
 use crate::decide::Limiter;
 use crate::replica::{NodeId, ReplicaId};
@@ -269,6 +269,13 @@ impl Escrow {
         self.roster.set_min_roster(min_roster);
     }
 
+    /// Replaces the other nodes that seeds and DNS names list. With `min_roster: all`, call it before [`Escrow::advance`].
+    #[doc(hidden)]
+    pub fn handle_listed_nodes(&mut self, nodes: ListedNodes) {
+        self.has_changed_inputs = true;
+        self.roster.handle_listed_nodes(nodes);
+    }
+
     /// Returns the roster record to publish, once any rule is bounded. Its version increases with every change.
     #[must_use]
     pub fn roster_record(&self) -> Option<&RosterRecord> {
@@ -283,7 +290,7 @@ impl Escrow {
 
     /// Removes `node` from the roster, and returns the removed replicas. The operator must ensure that the node's process has
     /// stopped permanently. If a removed replica is still running behind a partition, the cluster may admit up to twice the
-    /// limit.
+    /// limit. `node` can also be the address of a listed node that has not answered.
     ///
     /// # Errors
     /// Returns a [`ForgetError`], for example if the node is not in the roster or its only incarnation is alive. The roster is
@@ -292,6 +299,10 @@ impl Escrow {
         self.latest_time = now.max(self.latest_time);
         if !self.has_used_bounded_mode {
             return Err(ForgetError::NotBounded);
+        }
+        if let Some(stand_in) = self.roster.forget_listed_node(node) {
+            self.has_changed_inputs = true;
+            return Ok(vec![stand_in]);
         }
         let members = self.roster.members();
         let replicas = members.filter(|member| member.replica.node == *node);
@@ -305,6 +316,14 @@ impl Escrow {
             _ => {
                 self.has_changed_inputs = true;
                 let gone = self.roster.forget(node, self.latest_time);
+                // A group that is starting would otherwise wait for the same node again, under its address.
+                let has_stopped = !self.roster.record().members.keys().any(|it| it.node == *node);
+                for replica in gone.iter().filter(|_| has_stopped) {
+                    if let Some(address) = self.members.address_of(replica) {
+                        self.roster
+                            .forget_listed_node(&NodeId::of_address(&address.to_string()));
+                    }
+                }
                 (!gone.is_empty()).then_some(gone).ok_or(ForgetError::Full)
             }
         }

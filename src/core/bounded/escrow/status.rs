@@ -5,14 +5,14 @@ use weir_rules::{Period, Window};
 use super::super::roster::MemberStatus;
 use super::{DeparturePhase, Escrow};
 use crate::bounded::ineligibility::NoShareReason;
-use crate::replica::ReplicaId;
+use crate::replica::{NodeId, ReplicaId};
 
 /// The bounded mode state of a node, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EscrowStatus {
     /// Whether any rule has used bounded mode since this node started. If not, all other fields are empty.
     pub involved: bool,
-    /// All known members, including this node.
+    /// All known members, including this node, followed by the listed nodes that it waits for.
     pub members: Vec<MemberStatus>,
     /// The current window of each bounded period.
     pub periods: Vec<PeriodStatus>,
@@ -75,13 +75,28 @@ impl Escrow {
             };
         }
         let periods = self.rule_periods.iter().map(|period| self.period_status(*period));
+        let awaited = self.roster.awaited_nodes().map(|(replica, since)| MemberStatus {
+            replica,
+            from: since,
+            departed_until: None,
+            dead_since: Some(since),
+            lists_me: false,
+            active: false,
+        });
         EscrowStatus {
             involved: true,
-            members: self.roster.members().collect(),
+            members: self.roster.members().chain(awaited).collect(),
             periods: periods.collect(),
             inherited: self.handoff.inherited().cloned().collect(),
             wills: self.handoffs().collect(),
         }
+    }
+
+    /// Returns the addresses of the listed nodes that must answer before this node takes a share.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaited_addresses(&self) -> Vec<NodeId> {
+        self.roster.awaited_nodes().map(|(it, _)| it.node).collect()
     }
 
     /// Returns the statistics for metrics.

@@ -4,6 +4,7 @@
 //! member. Each of its rules is needed for that (`docs/internals/bounded.md`, and the model in `model`).
 
 mod change;
+mod join;
 mod permit;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,9 @@ use super::record::RosterRecord;
 use super::safety_rules::ActiveSafetyRules;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
+use join::Listing;
+
+pub use join::{ListedAnswer, ListedNodes};
 
 /// How long a departed replica is remembered after the last window that needs it. This prevents a delayed record from adding
 /// the replica as a member again.
@@ -65,6 +69,7 @@ pub struct Roster {
     peer_records: BTreeMap<ReplicaId, RosterRecord>,
     /// The members that the failure detector considers dead, and since when.
     dead_members: BTreeMap<ReplicaId, UnixMillis>,
+    listing: Listing,
     decided_memberships: BTreeMap<UnixMillis, Arc<Membership>>,
     /// The start times, up to `pruned_at`, of the windows whose members can still be decided. Windows that start after
     /// `pruned_at` can always be decided.
@@ -120,6 +125,7 @@ impl Roster {
             local_record: local,
             peer_records: BTreeMap::new(),
             dead_members: BTreeMap::new(),
+            listing: Listing::default(),
             decided_memberships: BTreeMap::new(),
             undecided_window_starts: BTreeSet::new(),
             pruned_at: UnixMillis(0),
@@ -192,15 +198,19 @@ impl Roster {
     }
 
     /// Sets the last addresses of the dead members, which are published for nodes that join later.
-    pub fn handle_addresses(&mut self, addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
+    pub fn handle_addresses(&mut self, mut addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
+        let join_marker = self.local_record.addresses.get_key_value(&self.me);
+        addresses.extend(join_marker.map(|(me, marker)| (me.clone(), *marker)));
         if addresses != self.local_record.addresses {
             self.update_local_record(now, |roster| roster.local_record.addresses = addresses);
         }
     }
 
-    /// Advances the clock, and removes the members that have been dead for `forget_after`.
+    /// Advances the clock, joins if possible, and removes the members that have been dead for `forget_after`.
     pub fn handle_tick(&mut self, now: UnixMillis) {
         self.advance_clock(now);
+        // A replica joins before its first window, so that it can admit others during a rolling restart. `take` reports failures.
+        let _ = self.try_join();
         let Some(timeout) = self.config.forget_after else {
             return;
         };
@@ -225,6 +235,7 @@ impl Roster {
             return Ok(Arc::clone(decided));
         }
         self.check_window_decidable(start)?;
+        self.try_join()?;
         let members = self.members_at(start);
         let booted_before = self.check_booted_before_window(start);
         if !self.can_start_alone(&members) {

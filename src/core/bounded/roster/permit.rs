@@ -33,9 +33,11 @@ impl Roster {
     }
 
     /// Checks that the window starts after this replica's start time plus the maximum clock skew. Replicas that stopped before
-    /// this replica started cannot have spent tokens in such a window.
+    /// this replica started cannot have spent tokens in such a window. Joining a new group postpones that time.
     pub(super) fn check_booted_before_window(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let after = boot_time(self.me.generation).plus(self.skew_after_boot());
+        let own_entry = self.local_record.members.get(&self.me);
+        let after = own_entry.map_or(after, |time| after.max(*time));
         if start > after {
             Ok(())
         } else {
@@ -91,7 +93,8 @@ impl Roster {
     /// wait for the discovery period.
     pub(super) fn check_min_roster(&self, members: &[&ReplicaId]) -> Result<(), NoShareReason> {
         let active = |member: &&ReplicaId| self.peer_records.get(*member).is_some_and(|record| record.active);
-        if self.local_record.active || members.iter().any(active) || !self.rules.get().require_min_roster {
+        let has_started = self.local_record.active || members.iter().any(active);
+        if has_started || self.requires_all_nodes() || !self.rules.get().require_min_roster {
             return Ok(());
         }
         let member_nodes = members.iter().map(|member| &member.node);
@@ -110,7 +113,9 @@ impl Roster {
     /// Returns whether this replica, as the only member, may take a share of windows that are already in progress. Discovery
     /// has found no peer, so the only risk is admitting hits again whose counts were lost in a crash.
     pub(super) fn can_start_alone(&self, members: &[&ReplicaId]) -> bool {
-        self.is_alone(members) && self.config.min_roster <= 1 && !self.config.strict_start
+        let needs_no_peer =
+            self.config.min_roster <= 1 || self.requires_all_nodes() && self.listing.is_empty();
+        self.is_alone(members) && needs_no_peer && !self.config.strict_start
     }
 
     /// Returns whether this replica knows of no other member, current or departed.
