@@ -16,6 +16,8 @@ pub(super) struct SafetyRules {
     pub(super) require_agreement_to_join: bool,
     /// A replica that has announced its departure takes no more shares.
     pub(super) stop_shares_on_leave: bool,
+    /// Of two generations of a node that are at most the skew apart, only the running one may retire the other.
+    pub(super) doubt_close_generations: bool,
     /// A grantor deducts tokens before their grant becomes visible.
     pub(super) deduct_before_grant: bool,
     /// A successor inherits nothing until it has the departing replica's log up to its final version.
@@ -35,6 +37,7 @@ impl SafetyRules {
         require_min_roster: true,
         require_agreement_to_join: true,
         stop_shares_on_leave: true,
+        doubt_close_generations: true,
         deduct_before_grant: true,
         wait_for_leaver_log: true,
         wait_for_handoff_ack: true,

@@ -12,7 +12,7 @@ use super::super::record::RosterRecord;
 use super::super::roster::Roster;
 use super::modes::{AnnouncedMode, ModeHistory};
 use crate::bounded::handoff::{HandoffRecord, choose_successor};
-use crate::replica::ReplicaId;
+use crate::replica::{Generation, ReplicaId};
 
 /// How long a departing node waits for a possible successor to be reported alive. The failure detector needs a few heartbeats
 /// to report a peer alive, and a share can be taken sooner than that. The wait is shorter than the three seconds that a node
@@ -130,17 +130,16 @@ impl MemberTable {
         self.modes.get(member).and_then(|modes| modes.mode_at(start))
     }
 
-    /// Returns the replicas that have a newer incarnation at the same address. They have stopped, because two processes cannot
-    /// share a socket.
-    pub(super) fn superseded_replicas(&self) -> impl Iterator<Item = &ReplicaId> {
+    /// Returns the replicas that have a newer incarnation at the same address, each with that generation. Only one of the two
+    /// can be running, because two processes cannot share a socket.
+    pub(super) fn superseded_replicas(&self) -> impl Iterator<Item = (&ReplicaId, Generation)> {
         let newest = self.addresses.iter();
         let newest = newest.map(|(replica, address)| ((&replica.node, address), replica.generation));
         let newest: BTreeMap<_, _> = newest.collect();
-        let is_older = move |(replica, address): &(&ReplicaId, &SocketAddr)| {
-            let latest = newest.get(&(&replica.node, *address));
-            latest.is_some_and(|latest| *latest > replica.generation)
-        };
-        self.addresses.iter().filter(is_older).map(|(replica, _)| replica)
+        self.addresses.iter().filter_map(move |(replica, address)| {
+            let latest = *newest.get(&(&replica.node, address))?;
+            (latest > replica.generation).then_some((replica, latest))
+        })
     }
 
     /// Returns the peers that have accepted a handoff since the last call.

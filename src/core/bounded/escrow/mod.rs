@@ -400,8 +400,10 @@ impl Escrow {
                 self.roster.handle_record(&info.replica, record, now);
             }
         }
-        for replica in self.members.superseded_replicas() {
-            self.roster.handle_goodbye(replica, now);
+        for (replica, successor) in self.members.superseded_replicas() {
+            if self.roster.has_started_after(successor, replica) {
+                self.roster.handle_goodbye(replica, now);
+            }
         }
         let live = self.members.live_replicas();
         let ids: Vec<ReplicaId> = self.roster.record().members.keys().cloned().collect();
@@ -427,12 +429,11 @@ impl Escrow {
             }
         }
         self.next_window_start = next;
-        self.roster.retain(&open, self.latest_time);
+        let is_reported = |replica: &ReplicaId| self.members.get(replica).is_some();
+        self.roster.retain_reported(&open, self.latest_time, is_reported);
         self.handoff
             .retain(&open, self.latest_time, |replica| logs.has_rows(replica));
-        let members = &self.members;
-        self.handoff
-            .forget_executed(|leaver| members.get(leaver).is_some());
+        self.handoff.forget_executed(is_reported);
     }
 
     fn acquire_window_shares(&mut self, outcome: &mut EscrowChanges) {

@@ -41,13 +41,16 @@ impl Roster {
 
     /// Records that `replica` takes no share of windows that start after `until`. If the list of departed replicas is full, the
     /// replica stays a member, which is the safe choice.
+    ///
+    /// Every such time is true, so the earliest one stays. A later one would make the replica a member of further windows, for
+    /// nodes that have none of its records.
     pub(super) fn mark_departed(&mut self, replica: &ReplicaId, until: UnixMillis) {
         if *replica == self.me {
             // A replica announces its own departure only through `leaving_at`, so another node must have removed this one.
             return self.stop_taking_shares(StopReason::Forgotten);
         }
         if let Some(known) = self.local_record.departed.get_mut(replica) {
-            *known = until.max(*known);
+            *known = until.min(*known);
         } else if self.local_record.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_oldest_departed()
         {
             self.local_record.members.remove(replica);
@@ -81,31 +84,39 @@ impl Roster {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
             *generation = replica.generation.max(*generation);
         }
-        let skew = self.skew_after_boot();
-        let superseded = known().filter_map(|replica| {
+        let superseded = self.local_record.members.keys().filter_map(|replica| {
             let successor = *newest.get(&replica.node)?;
-            let until = boot_time(successor).plus(skew);
-            (successor > replica.generation).then(|| (replica.clone(), until))
+            (successor > replica.generation).then(|| (replica.clone(), successor))
         });
-        for (replica, until) in superseded.collect::<Vec<_>>() {
+        for (replica, successor) in superseded.collect::<Vec<_>>() {
             if replica == self.me {
                 self.stop_taking_shares(StopReason::Superseded);
                 // `Superseded` replaces `Forgotten`, because other nodes removed this replica when they saw the newer
                 // incarnation.
                 let earlier_reason = self.stop_reason.filter(|end| *end != StopReason::Forgotten);
                 self.stop_reason = earlier_reason.or(Some(StopReason::Superseded));
-            } else if self.config.retire_on_restart {
-                self.mark_departed(&replica, until);
+            } else if self.config.retire_on_restart && self.has_started_after(successor, &replica) {
+                self.mark_departed(&replica, boot_time(successor).plus(self.skew_after_boot()));
             }
         }
     }
 
-    pub(super) fn prune_expired_departures(&mut self) {
+    /// Returns whether the incarnation `successor` of a node cannot have run before the older generation `replica`. A clock can
+    /// go back by the skew between two starts, and then only the running process knows that it is the later one.
+    pub(in crate::bounded) fn has_started_after(&self, successor: Generation, replica: &ReplicaId) -> bool {
+        let is_me = self.me.node == replica.node && self.me.generation == successor;
+        let is_much_newer = boot_time(successor) > boot_time(replica.generation).plus(self.config.skew);
+        is_me || is_much_newer || !self.rules.get().doubt_close_generations
+    }
+
+    pub(super) fn prune_expired_departures(&mut self, is_reported: impl Fn(&ReplicaId) -> bool) {
         let earliest = self.first_undecided_window();
         let is_over = |until: &UnixMillis| until.plus(DEPARTED_RETENTION) < earliest;
         let departures = self.local_record.departed.iter();
         let forgotten: Vec<_> = departures
-            .filter(|(replica, until)| is_over(until) && !self.is_listed_by_any_member(replica))
+            .filter(|(replica, until)| {
+                is_over(until) && !is_reported(replica) && !self.is_listed_by_any_member(replica)
+            })
             .map(|(replica, _)| replica.clone())
             .collect();
         let clock = self.latest_time;

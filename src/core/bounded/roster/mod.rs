@@ -264,8 +264,8 @@ impl Roster {
         self.update_local_record(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }
 
-    /// Removes `node` from the roster, and returns the removed replicas. If the node has several incarnations, the newest is
-    /// removed only if it is dead. Nothing is removed if the list of departed replicas is full.
+    /// Removes `node` from the roster, and returns the removed replicas. If the node has several incarnations, the newest live
+    /// one stays. Nothing is removed if the list of departed replicas is full.
     ///
     /// The operator must ensure that the node's process has stopped permanently. If a removed replica is still running, the
     /// cluster may admit up to twice the limit.
@@ -273,9 +273,8 @@ impl Roster {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
         let member_ids = self.local_record.members.keys();
         let generations: Vec<_> = member_ids.filter(of_node).cloned().collect();
-        let newest = generations
-            .last()
-            .filter(|newest| generations.len() > 1 && !self.dead_members.contains_key(*newest));
+        let is_spared = |id: &&ReplicaId| generations.len() > 1 && !self.dead_members.contains_key(*id);
+        let newest = generations.iter().rfind(is_spared);
         let gone = generations.iter().filter(|id| Some(*id) != newest);
         let gone: Vec<_> = gone.cloned().collect();
         self.update_local_record(now, |roster| {
@@ -288,6 +287,17 @@ impl Roster {
     /// Drops the memberships of past windows whose start is not in `open`. A dropped window cannot be reopened. Also drops the
     /// replicas that departed before the earliest window that can still be decided.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
+        self.retain_reported(open, now, |_| false);
+    }
+
+    /// Like [`Roster::retain`], but keeps the departed replicas that membership still reports, as it does after the clock has
+    /// jumped ahead. They would otherwise become members again.
+    pub(super) fn retain_reported(
+        &mut self,
+        open: &[UnixMillis],
+        now: UnixMillis,
+        is_reported: impl Fn(&ReplicaId) -> bool,
+    ) {
         let is_open = |start: &&UnixMillis| {
             **start > self.pruned_at
                 || self.undecided_window_starts.contains(start)
@@ -300,7 +310,7 @@ impl Roster {
             .retain(|start, _| open.contains(start) || *start > self.latest_time);
         self.undecided_window_starts = open;
         self.pruned_at = self.latest_time;
-        self.prune_expired_departures();
+        self.prune_expired_departures(is_reported);
     }
 
     /// Returns the members that the failure detector considers dead.

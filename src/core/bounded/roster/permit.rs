@@ -125,18 +125,10 @@ impl Roster {
 
     /// Returns all known replicas that may take a share of windows that start at `start`.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
-        let late = |(replica, until): &(&ReplicaId, &UnixMillis)| {
-            // A restart postpones `until`, although a replica that left by itself knows better.
-            let left_at = self
-                .peer_records
-                .get(*replica)
-                .and_then(|record| record.leaving_at);
-            self.rules.get().count_departed_members
-                && **until >= start
-                && left_at.is_none_or(|at| at >= start)
-        };
         let departed = self.local_record.departed.iter();
-        let departed = departed.filter(late).map(|(replica, _)| replica);
+        let departed =
+            departed.filter(|(_, until)| self.rules.get().count_departed_members && **until >= start);
+        let departed = departed.map(|(replica, _)| replica);
         self.local_record.members.keys().chain(departed).collect()
     }
 }

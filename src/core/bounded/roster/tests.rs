@@ -388,3 +388,30 @@ fn a_peer_that_restarts_within_a_window_does_not_open_it_for_a_stranger() {
     let share = c.take(unix_millis(1_000), unix_millis(1_600));
     assert!(matches!(share, Err(NoShareReason::ListedLate { .. })));
 }
+
+#[test]
+fn a_second_restart_does_not_postpone_the_departure_of_the_first_process() {
+    let ids = [
+        replica("a", 10),
+        replica("b", 20),
+        replica("b", 1_000),
+        replica("b", 2_950),
+    ];
+    let [mut a, mut first, mut second, mut third] = ids.clone().map(|id| Roster::new(id, roster_config(2)));
+    exchange_records(&mut a, &mut first, (&ids[0], &ids[1]), 200);
+    // The first process crashes, and may have taken shares until its successor started.
+    exchange_records(&mut a, &mut second, (&ids[0], &ids[2]), 1_000);
+    second.leave(unix_millis(2_500));
+    exchange_records(&mut a, &mut second, (&ids[0], &ids[2]), 2_500);
+    // Membership still reports the first process, before the record that says when it departed.
+    third.handle_peer(&ids[1], unix_millis(2_960));
+    exchange_records(&mut a, &mut third, (&ids[0], &ids[3]), 2_960);
+    for roster in [&a, &third] {
+        let departures = Vec::from_iter(roster.record().departed.values().map(|until| until.0));
+        assert_eq!(departures, [1_000 + CLOCK_SKEW_MS, 2_500]);
+    }
+    assert_eq!(
+        a.take(unix_millis(3_000), unix_millis(3_000)).unwrap().divisor(),
+        1
+    );
+}

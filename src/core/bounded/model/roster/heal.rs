@@ -1,5 +1,7 @@
 //! Checks that the roster recovers once faults end.
 
+use std::collections::BTreeSet;
+
 use super::{LIMIT_KEY_PAIRS, Scenario, State};
 
 impl Scenario {
@@ -23,7 +25,8 @@ impl Scenario {
             .filter(present)
             .filter(|replica| !returned(*replica))
             .collect();
-        (resolved && eligible.len() >= self.min_roster).then_some(eligible)
+        let nodes = BTreeSet::from_iter(&self.replica_node_names).len();
+        (resolved && eligible.len() >= self.min_roster.min(nodes)).then_some(eligible)
     }
 
     /// Returns the number of windows until the `eligible` replicas share the whole limit, if all exchange their newest records
@@ -42,6 +45,7 @@ impl Scenario {
                     .map(|record| record.version);
                 if let Some(version) = newest.filter(|_| replica != owner && state.is_running(replica)) {
                     state.receive_record(replica, owner, version);
+                    self.update_listing(&mut state, replica);
                 }
             }
             self.tick(&mut state);

@@ -11,10 +11,10 @@ use std::time::Duration;
 use stateright::{Model, Property};
 use weir_rules::UnixMillis;
 
-use super::super::roster::{Roster, RosterConfig};
+use super::super::roster::{ListedAnswer, Roster, RosterConfig};
 use super::HashedCow;
 use crate::bounded::safety_rules::SafetyRules;
-use crate::replica::{Generation, ReplicaId};
+use crate::replica::{Generation, NodeId, ReplicaId};
 use state::{Replica, State};
 
 /// The length of a model tick in milliseconds. It exceeds the retention of departed members, so that the roster forgets them.
@@ -44,9 +44,10 @@ struct Scenario {
     /// Whether a node may restart while its previous process still runs. If so, the restart does not remove the previous
     /// process from the roster.
     allows_overlapping_incarnations: bool,
-    /// New replicas may start without knowing any peer.
+    /// New replicas may start without knowing any peer. If not, they start with the record of one. That bounds the size, and
+    /// is the only safe way to join unless `min_roster` is `all`.
     allows_boot_without_peers: bool,
-    /// Only the newest record of each replica may still arrive.
+    /// Only the newest record of each replica may still arrive. That bounds the size; the simulator reorders records.
     delivers_newest_only: bool,
     /// The number of replicas that must share one window in at least one reachable state.
     share_holders_min: usize,
@@ -110,8 +111,11 @@ impl Scenario {
             skew: Duration::from_millis(self.clock_skew_ticks * TICK_MILLIS),
             min_roster: self.min_roster,
             listen: Duration::ZERO,
+            // The manual states that a node that starts alone can otherwise spend a window again.
             strict_start: true,
+            // Assumption: with this setting, no two running processes share a node ID.
             retire_on_restart: !self.allows_overlapping_incarnations,
+            // `ForgetMember` has the same effect at any time.
             forget_after: None,
         };
         Roster::new(id.clone(), config).with_safety_rules(self.rules)
@@ -133,20 +137,39 @@ impl Scenario {
             .filter(move |former| self.replica_node_names[*former] == self.replica_node_names[replica])
     }
 
-    fn may_boot(&self, state: &State, replica: usize, ahead: u64) -> bool {
-        let id = self.replica_id(replica, state.now_ticks + ahead);
-        // A machine's clock does not go back across a restart, so generations increase.
+    fn may_boot(&self, state: &State, replica: usize) -> bool {
         let done = |former: usize| {
-            let former = &state.replicas[former];
-            former.has_booted
-                && (self.allows_overlapping_incarnations || former.roster.is_none())
-                && former.id.as_ref() < Some(&id)
+            state.replicas[former].has_booted
+                && (self.allows_overlapping_incarnations || !state.is_running(former))
         };
         !state.replicas[replica].has_booted && self.earlier_incarnations(replica).all(done)
     }
 
+    /// Lists all other nodes for `replica`, each with its newest known member, and lets it join.
+    fn update_listing(&self, state: &mut State, replica: usize) {
+        if self.min_roster != RosterConfig::ALL_NODES {
+            return;
+        }
+        let others = self
+            .replica_node_names
+            .iter()
+            .filter(|name| **name != self.replica_node_names[replica]);
+        state.update_roster(replica, |roster, now| {
+            let listed = others.map(|name| {
+                let mut members = roster.record().members.keys();
+                let member = members.rfind(|member| member.node.as_str() == name.to_string());
+                (
+                    listed_address(*name),
+                    member.cloned().map_or(ListedAnswer::Silent, ListedAnswer::From),
+                )
+            });
+            roster.handle_listed_nodes(listed.collect());
+            roster.handle_tick(now);
+        });
+    }
+
     fn add_boot_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
-        for ahead in (0..=self.clock_skew_ticks).filter(|ahead| self.may_boot(state, replica, *ahead)) {
+        for ahead in (0..=self.clock_skew_ticks).filter(|_| self.may_boot(state, replica)) {
             if self.allows_boot_without_peers {
                 actions.push(Action::Boot {
                     replica,
@@ -183,9 +206,13 @@ impl Scenario {
             } else {
                 actions.extend(newer.map(hear));
             }
+            // Assumption: no running node is forgotten.
+            let names = &self.replica_node_names;
+            let is_running =
+                (0..names.len()).any(|other| names[other] == names[owner] && state.is_running(other));
             if state.forced_removal_count < self.forced_removals_max
                 && state.replicas[owner].has_booted
-                && !state.is_running(owner)
+                && !is_running
             {
                 actions.push(Action::ForgetMember {
                     replica,
@@ -229,6 +256,10 @@ impl Scenario {
             }
         }
     }
+}
+
+fn listed_address(node_name: char) -> NodeId {
+    NodeId::of_address(&format!("{node_name}:7946"))
 }
 
 impl Model for Scenario {
@@ -327,12 +358,16 @@ impl Model for Scenario {
                     let version = state.replicas[contact].published_records.last()?.version;
                     state.receive_record(replica, contact, version);
                 }
+                self.update_listing(&mut state, replica);
             }
             Action::ReceiveRecord {
                 replica,
                 owner,
                 version,
-            } => state.receive_record(replica, owner, version),
+            } => {
+                state.receive_record(replica, owner, version);
+                self.update_listing(&mut state, replica);
+            }
             Action::TakeShare { replica } => {
                 let clock = state.replica_time(replica).0 / TICK_MILLIS;
                 state.take_share(replica, clock - clock % self.window_ticks);
@@ -352,6 +387,9 @@ impl Model for Scenario {
                 state.forced_removal_count += 1;
                 let node = state.replicas[gone].id.clone()?.node;
                 state.update_roster(replica, |roster, clock| roster.forget(&node, clock));
+                let address = listed_address(self.replica_node_names[gone]);
+                state.update_roster(replica, |roster, _| roster.forget_listed_node(&address));
+                self.update_listing(&mut state, replica);
             }
         }
         state.canonicalize(self);

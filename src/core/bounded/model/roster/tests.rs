@@ -1,5 +1,6 @@
 use super::super::{assert_properties_hold, assert_violates, run_random_walks};
 use super::{SAFETY_PROPERTY, Scenario};
+use crate::bounded::RosterConfig;
 use crate::bounded::safety_rules::SafetyRules;
 
 fn join_scenario() -> Scenario {
@@ -26,6 +27,86 @@ fn bootstrap_scenario() -> Scenario {
         min_roster: 2,
         ..Scenario::default()
     }
+}
+
+/// Two of three members crash, and restart without knowing any peer.
+fn joint_restart_scenario(min_roster: usize) -> Scenario {
+    Scenario {
+        replica_node_names: vec!['a', 'b', 'c', 'b', 'c'],
+        initial_member_count: 3,
+        crashes_max: 2,
+        allows_boot_without_peers: true,
+        min_roster,
+        ..Scenario::default()
+    }
+}
+
+/// A node restarts so soon that its clock can be behind its previous start.
+fn quick_restart_scenario() -> Scenario {
+    Scenario {
+        replica_node_names: vec!['a', 'b', 'b'],
+        initial_member_count: 1,
+        crashes_max: 1,
+        ..Scenario::default()
+    }
+}
+
+#[test]
+fn nodes_that_wait_for_all_others_may_start_without_knowing_any() {
+    let all = joint_restart_scenario(RosterConfig::ALL_NODES);
+    assert_properties_hold(
+        "joint restart",
+        &Scenario {
+            ticks_max: 6,
+            ..all.clone()
+        },
+    );
+    for (name, names, initial_member_count) in [
+        ("restart of two", "abab", 2),
+        ("cold start, restart", "aba", 0),
+        ("restart, join", "abca", 2),
+    ] {
+        let scenario = Scenario {
+            replica_node_names: names.chars().collect(),
+            initial_member_count,
+            departures_max: 1,
+            forced_removals_max: 1,
+            allows_mid_window_shares: true,
+            share_holders_min: 1,
+            ticks_max: 6,
+            ..all.clone()
+        };
+        assert_properties_hold(name, &scenario);
+    }
+}
+
+#[test]
+fn a_majority_that_restarts_divides_the_limit_again() {
+    let scenario = Scenario {
+        clock_skew_ticks: 0,
+        window_ticks: 1,
+        ticks_max: 1,
+        delivers_newest_only: true,
+        ..joint_restart_scenario(2)
+    };
+    assert_violates("majority", SAFETY_PROPERTY, scenario);
+}
+
+#[test]
+fn a_running_process_is_retired_by_its_predecessor_only_if_close_generations_are_trusted() {
+    assert_properties_hold("quick restart", &quick_restart_scenario());
+    let rules = SafetyRules {
+        doubt_close_generations: false,
+        ..SafetyRules::ALL
+    };
+    assert_violates(
+        "no doubt",
+        SAFETY_PROPERTY,
+        Scenario {
+            rules,
+            ..quick_restart_scenario()
+        },
+    );
 }
 
 #[test]
@@ -225,6 +306,10 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
         },
     );
     heals("restart, heal", restart_scenario());
+    heals(
+        "joint restart, heal",
+        joint_restart_scenario(RosterConfig::ALL_NODES),
+    );
     heals(
         "founding, heal",
         Scenario {
