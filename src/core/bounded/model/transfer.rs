@@ -1,14 +1,17 @@
 //! Model checks token transfers: the real [`TokenExchange`] of one row at three replicas. Every request and grant that was ever
-//! sent can arrive at any time.
+//! sent can arrive at any time, at whichever process has the address by then.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stateright::{Model, Property};
+use weir_rules::{KeyHash, Period, RowKey, RuleId, UnixMillis};
 
 use super::{HashedCow, assert_properties_hold, assert_violates};
 use crate::bounded::safety_rules::SafetyRules;
-use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenRequest};
+use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest};
+use crate::bounded::transfer::recipient::{is_recipient, recipient_header};
+use crate::gossip::codec::{Transfer, TransferKind};
 
 const SAFETY_PROPERTY: &str = "never more than the limit is admitted";
 const CONSERVATION_PROPERTY: &str = "no right is lost or made";
@@ -20,6 +23,10 @@ struct TransferModel {
     request_costs: Vec<u64>,
     /// The number of times that each replica may poll for tokens.
     polls_max: usize,
+    /// Whether the last replica is a restart of the first at the same address.
+    has_restart: bool,
+    /// Whether frames of replies name their recipient. Versions up to 0.8.0 do not.
+    names_recipient: bool,
     rules: SafetyRules,
 }
 
@@ -28,8 +35,9 @@ struct State {
     rows: Vec<HashedCow<Row>>,
     /// Every token request sent, as (requester, grantor, request).
     sent_token_requests: BTreeSet<(usize, usize, TokenRequest)>,
-    /// Every grant published, as (grantor, recipient, cumulative tokens).
+    /// Every reply sent, as (grantor, requester, cumulative tokens). Its receiver sees only [`TransferModel::reply_frame`].
     published_grants: BTreeSet<(usize, usize, u64)>,
+    has_restarted: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -56,6 +64,7 @@ enum Action {
     PollTokenRequests {
         replica: usize,
     },
+    Restart,
     AnswerTokenRequest {
         requester: usize,
         grantor: usize,
@@ -96,6 +105,30 @@ impl TransferModel {
     fn limit(&self) -> u64 {
         self.initial_shares.iter().sum()
     }
+
+    /// Returns the running replica that has the address of `replica`.
+    fn process_at(&self, state: &State, replica: usize) -> usize {
+        let last = self.initial_shares.len() - 1;
+        match self.has_restart && [0, last].contains(&replica) {
+            true if state.has_restarted => last,
+            true => 0,
+            false => replica,
+        }
+    }
+
+    /// Returns the frame in which a grantor tells `requester` its total.
+    fn reply_frame(&self, requester: usize, granted: u64) -> Vec<Transfer> {
+        let (rule, window, key) = (RuleId(1), Period::Minute.window_at(UnixMillis(0)), KeyHash(1));
+        let reply = Transfer {
+            key: RowKey { rule, window, key },
+            kind: TransferKind::Answer(TokenReply {
+                granted,
+                empty: false,
+            }),
+        };
+        let header = recipient_header(&[reply], requester as u64).filter(|_| self.names_recipient);
+        header.into_iter().chain([reply]).collect()
+    }
 }
 
 impl Model for TransferModel {
@@ -119,11 +152,18 @@ impl Model for TransferModel {
             rows,
             sent_token_requests: BTreeSet::new(),
             published_grants: BTreeSet::new(),
+            has_restarted: false,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for (at, row) in state.rows.iter().enumerate() {
+        actions.extend((self.has_restart && !state.has_restarted).then_some(Action::Restart));
+        for (at, row) in state
+            .rows
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| self.process_at(state, *at) == *at)
+        {
             for hits in self.request_costs.iter().copied() {
                 let able = row.remaining_tokens() >= hits;
                 actions.push(if able {
@@ -140,7 +180,7 @@ impl Model for TransferModel {
         actions.extend(state.sent_token_requests.iter().map(|(requester, grantor, ask)| {
             Action::AnswerTokenRequest {
                 requester: *requester,
-                grantor: *grantor,
+                grantor: self.process_at(state, *grantor),
                 request: *ask,
             }
         }));
@@ -159,13 +199,14 @@ impl Model for TransferModel {
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut state = last.clone();
         match action {
+            Action::Restart => state.has_restarted = true,
             Action::Admit { replica: at, hits } => state.rows[at].modify(|row| row.consumed_tokens += hits),
             Action::WaitForTokens { replica: at, hits } => {
                 state.rows[at].modify(|row| row.token_exchange.set_largest_waiter(hits));
             }
             Action::PollTokenRequests { replica: at } => {
                 let peers = (0..self.initial_shares.len())
-                    .filter(|peer| *peer != at)
+                    .filter(|peer| *peer != at && self.process_at(last, *peer) == *peer)
                     .map(|peer| (peer, 1));
                 let requests = state.rows[at].modify(|row| {
                     row.poll_count += 1;
@@ -203,8 +244,15 @@ impl Model for TransferModel {
                 recipient,
                 cumulative_tokens: cumulative,
             } => {
-                state.rows[recipient].modify(|row| {
-                    row.received_by_grantor[grantor] += row.token_exchange.handle_grant(grantor, cumulative);
+                let receiver = self.process_at(last, recipient);
+                if is_recipient(&self.reply_frame(recipient, cumulative), receiver as u64) == Some(false) {
+                    return None;
+                }
+                state.rows[receiver].modify(|row| {
+                    if row.token_exchange.has_asked(grantor) {
+                        row.received_by_grantor[grantor] +=
+                            row.token_exchange.handle_grant(grantor, cumulative);
+                    }
                 });
             }
         }
@@ -244,8 +292,9 @@ fn total_admitted(state: &State) -> u64 {
 /// Returns the tokens that were granted, but that their recipients have not received yet.
 fn tokens_in_flight(state: &State) -> u64 {
     let per_grantor = |(grantor, row): (usize, &HashedCow<Row>)| -> u64 {
-        let undelivered =
-            |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received_by_grantor[grantor];
+        let undelivered = |(recipient, hits): (usize, u64)| {
+            hits.saturating_sub(state.rows[recipient].received_by_grantor[grantor])
+        };
         row.token_exchange.granted().map(undelivered).sum()
     };
     state.rows.iter().enumerate().map(per_grantor).sum()
@@ -256,6 +305,8 @@ fn transfer_model(shares: &[u64], hits: &[u64]) -> TransferModel {
         initial_shares: shares.to_vec(),
         request_costs: hits.to_vec(),
         polls_max: 2,
+        has_restart: false,
+        names_recipient: true,
         rules: SafetyRules::ALL,
     }
 }
@@ -280,6 +331,24 @@ fn without_the_deduction_a_right_is_spent_by_giver_and_taker() {
         TransferModel {
             rules,
             ..transfer_model(&[2, 1], &[1])
+        },
+    );
+}
+
+#[test]
+fn a_restarted_replica_spends_the_grants_of_its_predecessor_only_if_replies_name_no_recipient() {
+    let model = TransferModel {
+        has_restart: true,
+        ..transfer_model(&[0, 2, 0], &[1])
+    };
+    assert_properties_hold("restart", &model);
+    let names_recipient = false;
+    assert_violates(
+        "no recipient",
+        SAFETY_PROPERTY,
+        TransferModel {
+            names_recipient,
+            ..model
         },
     );
 }

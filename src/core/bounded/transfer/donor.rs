@@ -109,7 +109,7 @@ impl TokenTransfers {
             notified.push(peer);
         }
         for peer in notified {
-            // The peer may have crashed since it asked. A new process at its address must not take the earlier grants for its own.
+            // No total: a new process at the peer's address would take it for its own, if it runs a version up to 0.8.0.
             self.send(peer, view.key, TransferKind::Answer(zero_grant(false)));
         }
     }

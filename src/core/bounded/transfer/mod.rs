@@ -8,13 +8,14 @@
 //! sending it.
 //!
 //! In reading order: `holdings` (the tokens held without transfers), `row_transfers` (the state of one row), `requester`
-//! (requests tokens), `donor` and `account` (grant them), `denial_audit` (reports lost tokens), `scans` (updates all
-//! rows). This file applies the results to the counter table.
+//! (requests tokens), `donor` and `account` (grant them), `recipient` (addresses the replies), `denial_audit` (reports lost
+//! tokens), `scans` (updates all rows). This file applies the results to the counter table.
 
 mod account;
 mod denial_audit;
 mod donor;
 mod holdings;
+pub(crate) mod recipient;
 mod requester;
 mod row_transfers;
 mod scans;

@@ -78,7 +78,7 @@ impl RowTransfers {
 
     /// Handles a reply from `grantor`. Returns the tokens gained.
     pub(super) fn handle_reply(&mut self, grantor: u64, reply: TokenReply, now: Duration) -> u64 {
-        // A reply does not name its recipient. Without a request, it was meant for an earlier process at this address.
+        // Versions up to 0.8.0 name no recipient. Without a request, the reply was meant for an earlier process at this address.
         if !self.exchange.has_asked(grantor) {
             return 0;
         }

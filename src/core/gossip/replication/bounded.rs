@@ -5,6 +5,7 @@ use std::sync::Arc;
 use weir_rules::{Now, RowKey, UnixMillis};
 
 use super::Replication;
+use crate::bounded::transfer::recipient::is_recipient;
 use crate::bounded::{Escrow, EscrowChanges, LogProgress, ShareTable, TokenReply, TokenRequest, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
@@ -13,17 +14,27 @@ use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
 
 impl Replication {
-    pub(super) fn handle_transfers(&mut self, sender: Option<OriginIndex>, transfers: &[Transfer], now: Now) {
+    pub(super) fn handle_transfers(
+        &mut self,
+        sender: Option<OriginIndex>,
+        sent_at: UnixMillis,
+        transfers: &[Transfer],
+        now: Now,
+    ) {
         let live = |sender: &OriginIndex| self.origins.get(*sender).is_some_and(Origin::is_live);
         let Some(sender) = sender.filter(live).filter(|_| self.transfers.is_enabled()) else {
             return;
         };
+        // For a frame without a recipient, the sender's clock is the best evidence.
+        let has_started = sent_at.0 >= self.me().generation.0 / 1_000;
+        let owns_replies = is_recipient(transfers, self.origins.local().id_hash()).unwrap_or(has_started);
         for Transfer { key, kind } in transfers {
             match kind {
                 TransferKind::Ask(ask) => {
                     let answer = self.handle_token_request(sender, key, *ask, now);
                     self.transfers.send(sender, *key, TransferKind::Answer(answer));
                 }
+                TransferKind::Answer(_) if !owns_replies => {}
                 TransferKind::Answer(answer) => {
                     let (transfers, known) = self.borrow_transfers();
                     transfers.handle_reply(known, sender, key, *answer, now);

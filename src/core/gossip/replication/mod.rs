@@ -215,7 +215,7 @@ impl Replication {
         match frame.body {
             Body::Deltas(deltas) => self.handle_deltas(sender, &deltas, now),
             Body::Digest(digest) => self.handle_digest(&frame.sender, sender, &digest, now),
-            Body::Transfers(transfers) => self.handle_transfers(sender, &transfers, now),
+            Body::Transfers(transfers) => self.handle_transfers(sender, frame.sent_at, &transfers, now),
         }
         Ok(())
     }

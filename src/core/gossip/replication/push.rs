@@ -7,12 +7,13 @@ use std::sync::Arc;
 use weir_rules::{Now, RowKey};
 
 use super::Replication;
+use crate::bounded::transfer::recipient::recipient_header;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
 use crate::gossip::log::replica_logs::PendingRow;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest::build_list_page;
 use crate::gossip::rows::context::KnownState;
-use crate::gossip::rows::origin::{LOCAL, Origin};
+use crate::gossip::rows::origin::LOCAL;
 use crate::gossip::send::compose::{DeltaBuilder, SizedDelta};
 use crate::table::{RowRef, RowView};
 
@@ -161,8 +162,11 @@ impl Replication {
     /// Sends the queued token transfers of bounded mode.
     pub(super) fn send_token_transfers(&mut self, now: Now) {
         for (peer, transfers) in self.transfers.take_outgoing() {
-            if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
-                self.outbox.send_transfers(transfers, address, now);
+            if let Some(peer) = self.origins.get(peer)
+                && let Some(address) = peer.address()
+            {
+                let header = recipient_header(&transfers, peer.id_hash());
+                self.outbox.send_transfers(header, transfers, address, now);
             }
         }
     }

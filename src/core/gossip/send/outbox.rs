@@ -171,17 +171,23 @@ impl Outbox {
         has_room
     }
 
-    /// Sends token requests and replies, packing as many into each frame as fit.
-    pub(crate) fn send_transfers(&mut self, transfers: Vec<Transfer>, to: SocketAddr, now: Now) {
+    /// Sends token requests and replies, packing as many into each frame as fit. Each frame starts with `header`.
+    pub(crate) fn send_transfers(
+        &mut self,
+        header: Option<Transfer>,
+        transfers: Vec<Transfer>,
+        to: SocketAddr,
+        now: Now,
+    ) {
         let to: Arc<[_]> = Arc::from([to]);
-        let mut frame = Vec::new();
-        let mut bytes = 0;
+        let header_bytes = header.as_ref().map_or(0, codec::transfer_bytes);
+        let (mut frame, mut bytes) = (Vec::from_iter(header), header_bytes);
         for transfer in transfers {
             let size = codec::transfer_bytes(&transfer);
-            if bytes + size > self.body_bytes_max && !frame.is_empty() {
-                let full = std::mem::take(&mut frame);
+            if bytes + size > self.body_bytes_max && bytes > header_bytes {
+                let full = std::mem::replace(&mut frame, Vec::from_iter(header));
                 self.send(Body::Transfers(full), Arc::clone(&to), now);
-                bytes = 0;
+                bytes = header_bytes;
             }
             bytes += size;
             frame.push(transfer);

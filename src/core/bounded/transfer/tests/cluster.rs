@@ -99,6 +99,10 @@ pub(crate) fn build_limiters(count: usize, limit: u64) -> Vec<Limiter> {
     (0..count).map(limiter).collect()
 }
 
+pub(crate) fn key_hash(key: u128) -> KeyHash {
+    KeyHash(key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
+}
+
 fn node_address(index: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, 7000 + u16::try_from(index).unwrap()))
 }
@@ -106,10 +110,15 @@ fn node_address(index: usize) -> SocketAddr {
 impl<'a> TestCluster<'a> {
     /// Creates live nodes that know each other and have no shares yet.
     pub(crate) fn new(limiters: &'a [Limiter], limit: u64, seed: u64) -> Self {
+        Self::started_at(limiters, limit, seed, UnixMillis(0))
+    }
+
+    /// Like [`TestCluster::new`], for nodes that started at `boot`.
+    pub(crate) fn started_at(limiters: &'a [Limiter], limit: u64, seed: u64, boot: UnixMillis) -> Self {
         let node = |(index, limiter): (usize, &Limiter)| {
             let id = ReplicaId {
                 node: format!("n{index}").parse().unwrap(),
-                generation: Generation(index as u64),
+                generation: Generation(boot.0 * 1_000 + index as u64),
             };
             let shares = Arc::new(ShareTable::new(id.clone()));
             let counters = Arc::clone(limiter.counters());
@@ -194,7 +203,7 @@ impl<'a> TestCluster<'a> {
     pub(crate) fn submit_request(&mut self, node: usize, key: u128, hits: u32) {
         let charge = Charge {
             rule: 0,
-            key: KeyHash(key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)),
+            key: key_hash(key),
             hits: Hits::try_new(hits).unwrap(),
         };
         let now = self.now(node);

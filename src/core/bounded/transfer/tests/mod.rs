@@ -9,7 +9,7 @@ use crate::bounded::{TokenReply, TokenRequest};
 use crate::gossip::Replication;
 use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
-use cluster::{Faults, NO_FAULTS, TestCluster, WINDOW, WINDOW_START, build_limiters};
+use cluster::{Faults, NO_FAULTS, TestCluster, WINDOW, WINDOW_START, build_limiters, key_hash};
 
 /// Sends `requests` requests that cost `hits` each, at a rate of `per_step` per millisecond. Each goes to a random node in
 /// `at`.
@@ -413,11 +413,57 @@ fn drain_token_replies(core: &mut Replication) -> Vec<TokenReply> {
         _ => Vec::new(),
     });
     transfers
+        .filter(|transfer| recipient::is_recipient(&[*transfer], 0).is_none())
         .filter_map(|transfer| match transfer.kind {
             TransferKind::Answer(answer) => Some(answer),
             TransferKind::Ask(_) => None,
         })
         .collect()
+}
+
+#[test]
+fn a_reply_counts_if_it_names_this_replica_or_names_none_and_was_sent_after_its_start() {
+    let (before, after) = (UnixMillis(WINDOW_START.0 - 2), WINDOW_START);
+    for (names_this_replica, sent_at, received) in [
+        (Some(true), before, 5),
+        (Some(false), after, 0),
+        (None, after, 5),
+        (None, before, 0),
+    ] {
+        let limiters = build_limiters(2, 10);
+        let mut cluster = TestCluster::started_at(&limiters, 10, 1, UnixMillis(WINDOW_START.0 - 1));
+        let me = cluster.nodes[0].id.clone();
+        cluster.cut_links.push((0, 1));
+        cluster.submit_request(0, 1, 1);
+        cluster.run_for_millis(15);
+        let rule = cluster.limiter(0).rules()[0].id(Period::Minute);
+        let reply = Transfer {
+            key: RowKey {
+                rule,
+                window: WINDOW,
+                key: key_hash(1),
+            },
+            kind: TransferKind::Answer(TokenReply {
+                granted: 5,
+                empty: false,
+            }),
+        };
+        let recipient = names_this_replica.map(|is_me| replica_hash(&me) ^ u64::from(!is_me));
+        let header = recipient.and_then(|hash| recipient::recipient_header(&[reply], hash));
+        let frame = codec::encode(&Frame {
+            sender: cluster.nodes[1].id.clone(),
+            sent_at,
+            body: Body::Transfers(header.into_iter().chain([reply]).collect()),
+        });
+        let now = cluster.now(0);
+        let core = &mut cluster.nodes[0].replication;
+        core.handle_datagram(&frame, now).unwrap();
+        assert_eq!(
+            core.transfer_stats().received,
+            received,
+            "{names_this_replica:?}, sent at {sent_at}"
+        );
+    }
 }
 
 #[test]
