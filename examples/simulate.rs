@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 
 use weir_sim::{
-    BoundedReport, BoundedSchedule, FaultReport, GossipSchedule, ScheduleReport, Violation, WaitReport,
-    run_bounded, run_schedule,
+    BoundedReport, BoundedScenario, Exclusions, FaultReport, GossipSchedule, ScheduleReport, Violation,
+    WaitReport, run_schedule,
 };
 
 /// Runs random schedules against the invariants, and prints the first that breaks one.
@@ -56,6 +56,9 @@ struct Held {
     /// How long agreement took, where that is measured.
     took: Option<Duration>,
     waits: WaitReport,
+    exclusions: Exclusions,
+    /// Whether the whole limit had to be admitted after the faults.
+    is_recovery_exact: bool,
 }
 
 impl From<ScheduleReport> for Held {
@@ -65,17 +68,21 @@ impl From<ScheduleReport> for Held {
             faults: report.faults,
             took: Some(report.converged_after),
             waits: WaitReport::default(),
+            exclusions: Exclusions::default(),
+            is_recovery_exact: false,
         }
     }
 }
 
-impl From<BoundedReport> for Held {
-    fn from(report: BoundedReport) -> Self {
+impl From<(BoundedReport, Exclusions)> for Held {
+    fn from((report, exclusions): (BoundedReport, Exclusions)) -> Self {
         Self {
             admitted: report.admitted,
             faults: report.faults,
             took: None,
             waits: report.waits,
+            exclusions,
+            is_recovery_exact: !report.unjudged,
         }
     }
 }
@@ -87,9 +94,9 @@ impl Args {
             Profile::Random => GossipSchedule::random(seed),
             Profile::Lossy => GossipSchedule::lossy(seed),
             Profile::Bounded => {
-                let mut schedule = BoundedSchedule::random(seed);
-                schedule.world.trace = trace;
-                return run_bounded(&schedule, seed).map(Held::from);
+                let mut scenario = BoundedScenario::random(seed);
+                scenario.schedule.world.trace = trace;
+                return scenario.run(seed).map(Held::from);
             }
         };
         schedule.world.trace = trace;
@@ -111,6 +118,8 @@ struct Tally {
     held: usize,
     took: Vec<Duration>,
     waits: WaitReport,
+    exclusions: Exclusions,
+    exact_recoveries: usize,
     broken: Vec<(u64, Violation)>,
 }
 
@@ -152,6 +161,8 @@ fn work(args: &Args, shared: &Shared) -> Tally {
                 tally.admitted += report.admitted;
                 tally.took.extend(report.took);
                 tally.waits += report.waits;
+                tally.exclusions += report.exclusions;
+                tally.exact_recoveries += usize::from(report.is_recovery_exact);
             }
             Err((violation, _)) => {
                 tally.broken.push((seed, violation));
@@ -172,6 +183,8 @@ fn report(args: &Args, tallies: Vec<Tally>, elapsed: Duration) -> ExitCode {
         all.held += tally.held;
         all.took.extend(tally.took);
         all.waits += tally.waits;
+        all.exclusions += tally.exclusions;
+        all.exact_recoveries += tally.exact_recoveries;
         all.broken.extend(tally.broken);
     }
     all.broken.sort_by_key(|(seed, _)| *seed);
@@ -199,6 +212,11 @@ fn report(args: &Args, tallies: Vec<Tally>, elapsed: Duration) -> ExitCode {
             "admitted {} at once and {} after a wait, p50 {p50:?}, p99 {p99:?}",
             waits.at_once, waits.served
         );
+        println!(
+            "every node had a share within three windows after the faults; {} schedules also had to admit the whole limit",
+            all.exact_recoveries
+        );
+        print!("{}", all.exclusions);
     }
     println!("{:#?}", all.faults);
     if all.broken.is_empty() {

@@ -24,6 +24,7 @@ mod scenarios;
 mod tests;
 mod world;
 
+pub use checks::exclusions::Exclusions;
 pub use checks::oracle::{Oracle, Violation};
 pub use cluster::fault::{Fault, FaultReport};
 pub use cluster::flood::FloodKind;
@@ -31,7 +32,9 @@ pub use cluster::network::{LinkConfig, Network, TrafficStats};
 pub use plan::report::{ConvergencePercentiles, PlanOutcome, PlanReport, WaitStats};
 pub use plan::{PlanError, SimulationPlan, TrafficPattern};
 pub use requests::request::{Request, WaitReport};
-pub use scenarios::bounded::{Arrival, BoundedReport, BoundedSchedule, RequestDistribution, run_bounded};
+pub use scenarios::bounded::{
+    Arrival, BoundedReport, BoundedScenario, BoundedSchedule, RequestDistribution, run_bounded,
+};
 pub use scenarios::gossip::{GossipSchedule, ScheduleReport, run_schedule};
 pub use scenarios::resets::{ResetReport, run_resets};
 pub use world::config::{BoundedWorldConfig, InjectedBug, WorldConfig};

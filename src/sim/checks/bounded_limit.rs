@@ -1,16 +1,15 @@
 //! Checks the guarantee of bounded mode at every admission: the hits that all nodes admitted for one key in one window never
 //! exceed the limit.
 //!
-//! A window is exempt if no node used bounded mode for it. If only some nodes used bounded mode, the window is exempt in these
-//! cases (docs/internals/bounded.md, §3.3):
-//!
-//! - The window started after a switch away from bounded mode. Some nodes may learn of that switch late.
-//! - The window started no later than a switch to bounded mode took effect. Until then, nodes may use the previous mode.
-//! - The remaining nodes started after the last switch, were configured with another mode, and had not learned of the switch.
+//! The hits admitted in bounded mode always count. Hits in other modes count too if the operator's commands made the window
+//! bounded, unless their node had not received the last command (docs/bounded-mode.md, "Assumptions").
 
 use std::collections::BTreeMap;
 
-use weir_core::{RowKey, UnixMillis};
+use weir_core::membership::ModeVersion;
+use weir_core::{RowKey, SyncMode, UnixMillis};
+
+use super::exclusions::Exclusions;
 
 /// The hits that an admitted request adds to one row.
 #[derive(Clone, Copy, Debug)]
@@ -20,65 +19,106 @@ pub(crate) struct RowAdmission {
     pub(crate) hits: u64,
     /// Whether the node decided in bounded mode.
     pub(crate) decided_in_bounded_mode: bool,
-    /// Whether the node started after the last mode switch.
-    pub(crate) node_started_after_mode_switch: bool,
+    /// The mode that the node has been told. `None` if the row's rule has its own mode.
+    pub(crate) node_mode: Option<ModeVersion>,
+    /// Whether the node started before the first mode switch, so that every node with a share has waited for it.
+    pub(crate) node_predates_switches: bool,
 }
 
 /// The hits admitted for one row, in bounded mode and in other modes.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowTotals {
     bounded_mode_hits: u64,
-    other_mode_hits: u64,
-    is_exempt_from_check: bool,
+    /// Hits in other modes, of nodes that had received the last switch.
+    informed_hits: u64,
+    /// Hits in other modes, of members that had not received it. No node may take a share while they can occur.
+    uninformed_member_hits: u64,
+    has_other_mode_hits: bool,
 }
 
 /// Sums the admissions of all nodes, and checks them against the limit.
 #[derive(Debug, Default)]
 pub(crate) struct LimitChecker {
     rows: BTreeMap<RowKey, RowTotals>,
-    /// The time after which new windows may be decided in other modes.
-    other_modes_allowed_after: Option<UnixMillis>,
-    /// The time after which new windows must be decided in bounded mode, by the nodes that know of the switch.
-    bounded_mode_required_after: Option<UnixMillis>,
-    /// The larger of the old and the new limit, once nodes have different configurations.
+    /// The windows that start after the first time, and at or before the second, must be bounded.
+    bounded_spans: Vec<(UnixMillis, UnixMillis)>,
+    last_switch: Option<ModeVersion>,
+    /// The limit to check while nodes have different ones.
     pub(crate) limit_during_change: Option<u64>,
     /// The number of admissions checked.
     pub(crate) admissions_checked: u64,
     /// The number of rows that reached exactly their limit.
     pub(crate) rows_at_limit: u64,
+    pub(crate) exclusions: Exclusions,
 }
 
+const NEVER: UnixMillis = UnixMillis(u64::MAX);
+
 impl LimitChecker {
-    /// Records a switch away from bounded mode at `now`, by the clock of the node that received the command.
-    pub(crate) fn record_switch_from_bounded(&mut self, now: UnixMillis) {
-        self.other_modes_allowed_after.get_or_insert(now);
+    /// Returns the checker of a cluster that starts in `mode`.
+    pub(crate) fn new(mode: SyncMode) -> Self {
+        Self {
+            bounded_spans: Vec::from_iter((mode == SyncMode::Bounded).then_some((UnixMillis(0), NEVER))),
+            ..Self::default()
+        }
     }
 
-    /// Records a switch to bounded mode, for windows that start after `from`.
-    pub(crate) fn record_switch_to_bounded(&mut self, from: UnixMillis) {
-        self.bounded_mode_required_after = self.bounded_mode_required_after.max(Some(from));
+    /// Records that the operator switched a node from `previous` to `next`.
+    pub(crate) fn record_switch(&mut self, previous: ModeVersion, next: ModeVersion) {
+        if !self.is_last_switch(previous) || self.exclusions.conflicting_switches > 0 {
+            self.exclusions.conflicting_switches = 1;
+            self.bounded_spans.clear();
+            return;
+        }
+        self.last_switch = Some(next);
+        let open_span = self.bounded_spans.last_mut().filter(|(_, until)| *until == NEVER);
+        match (open_span, next.mode == SyncMode::Bounded) {
+            (None, true) => self.bounded_spans.push((next.from, NEVER)),
+            (Some((_, until)), false) => *until = next.from,
+            _ => {}
+        }
+    }
+
+    /// Records `weir mode gossip --now`.
+    #[cfg(test)]
+    pub(crate) fn give_up_guarantee(&mut self) {
+        self.bounded_spans.clear();
+    }
+
+    fn is_last_switch(&self, mode: ModeVersion) -> bool {
+        self.last_switch.is_none_or(|last| last == mode)
     }
 
     /// Records an admission, and fails if it exceeds the limit.
     pub(crate) fn check_admission(&mut self, admission: &RowAdmission) -> Result<(), String> {
         let RowAdmission { row, limit, hits, .. } = *admission;
         let limit = self.limit_during_change.unwrap_or(limit);
+        let start = row.window.start;
+        let must_be_bounded = self
+            .bounded_spans
+            .iter()
+            .any(|(from, until)| *from < start && start <= *until);
+        let is_informed = admission
+            .node_mode
+            .filter(|_| must_be_bounded)
+            .map(|mode| self.is_last_switch(mode));
         let totals = self.rows.entry(row).or_default();
-        if admission.decided_in_bounded_mode {
-            totals.bounded_mode_hits += hits;
-        } else {
-            totals.other_mode_hits += hits;
-            let start = row.window.start;
-            let after_switch = self.other_modes_allowed_after.is_some_and(|at| start > at);
-            let before_switch = self.bounded_mode_required_after.is_some_and(|at| start <= at);
-            totals.is_exempt_from_check |=
-                admission.node_started_after_mode_switch || after_switch || before_switch;
+        totals.has_other_mode_hits |= !admission.decided_in_bounded_mode;
+        match is_informed {
+            _ if admission.decided_in_bounded_mode => totals.bounded_mode_hits += hits,
+            None => return Ok(()),
+            Some(true) => totals.informed_hits += hits,
+            Some(false) => {
+                self.exclusions.hits_before_switch_arrived += hits;
+                totals.uninformed_member_hits += if admission.node_predates_switches { hits } else { 0 };
+            }
         }
-        if totals.bounded_mode_hits == 0 || totals.is_exempt_from_check {
+        let mut admitted = totals.bounded_mode_hits + totals.informed_hits;
+        if admitted == 0 {
             return Ok(());
         }
+        admitted += totals.uninformed_member_hits;
         self.admissions_checked += 1;
-        let admitted = totals.bounded_mode_hits + totals.other_mode_hits;
         self.rows_at_limit += u64::from(admitted == limit);
         if admitted > limit {
             return Err(format!("{admitted} of {limit} admitted of {row:?} ({totals:?})"));
@@ -89,6 +129,6 @@ impl LimitChecker {
     /// Returns the hits admitted for `row` so far, or `None` if a node admitted any outside bounded mode.
     pub(crate) fn bounded_mode_hits(&self, row: &RowKey) -> Option<u64> {
         let totals = self.rows.get(row).copied().unwrap_or_default();
-        (totals.other_mode_hits == 0).then_some(totals.bounded_mode_hits)
+        (!totals.has_other_mode_hits).then_some(totals.bounded_mode_hits)
     }
 }

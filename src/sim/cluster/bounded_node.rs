@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::bounded::{Escrow, HandoffRecord, RosterConfig, RosterRecord, ShareTable};
+use weir_core::bounded::{Escrow, HandoffRecord, ListedAnswer, RosterConfig, RosterRecord, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
 use weir_core::membership::{
     Attributes, ClusterView, MemberReport, MemberTable, ModeAnnouncement, ModeVersion, Presence,
 };
-use weir_core::replica::ReplicaId;
+use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, SyncMode};
 
 /// The membership state of one replica.
@@ -119,18 +119,18 @@ impl BoundedNode {
 
     /// Merges a peer's updates, and returns whether anything changed. The newest version of each value wins, in any order of
     /// arrival.
-    pub(crate) fn merge_updates(&mut self, updates: MemberUpdates) -> bool {
+    pub(crate) fn merge_updates(&mut self, updates: &MemberUpdates) -> bool {
         let mut is_new = false;
         for (replica, received) in updates {
-            if replica == self.local_id
-                || self.expired_replicas.contains(&replica) && !self.live_replicas.contains(&replica)
+            if *replica == self.local_id
+                || self.expired_replicas.contains(replica) && !self.live_replicas.contains(replica)
             {
                 continue;
             }
-            match self.members.get_mut(&replica) {
+            match self.members.get_mut(replica) {
                 Some(known) => is_new |= merge_attributes(&mut known.attributes, &received.attributes),
                 None => {
-                    self.members.insert(replica, received);
+                    self.members.insert(replica.clone(), received.clone());
                     is_new = true;
                 }
             }
@@ -156,6 +156,20 @@ impl BoundedNode {
             self.dead_since.remove(&replica);
             self.expired_replicas.insert(replica);
         }
+    }
+
+    /// Passes the `addresses` of the other listed nodes to the escrow, each with the last replica that is known to have it.
+    pub(crate) fn set_listed_addresses(&mut self, addresses: impl Iterator<Item = SocketAddr>) {
+        let listed = addresses.map(|address| {
+            let owners = self.members.iter().filter(|(_, known)| known.address == address);
+            let owner = owners
+                .map(|(replica, _)| replica)
+                .max_by_key(|it| (self.live_replicas.contains(it), it.generation));
+            let answer = owner.cloned().map_or(ListedAnswer::Silent, ListedAnswer::From);
+            (NodeId::of_address(&address.to_string()), answer)
+        });
+        let listed = listed.collect();
+        self.escrow.handle_listed_nodes(listed);
     }
 
     /// Sets the mode of the whole cluster.
@@ -238,15 +252,15 @@ impl BoundedNode {
     }
 
     fn publish_escrow_records(&mut self) -> bool {
-        let roster: Option<RosterRecord> = self.escrow.roster_record().cloned();
-        let handoff: Option<HandoffRecord> = self.escrow.estate_record().cloned();
+        let (roster, handoff) = (self.escrow.roster_record(), self.escrow.estate_record());
         let versions = [
-            roster.as_ref().map_or(0, |record| record.version),
-            handoff.as_ref().map_or(0, |record| record.version),
+            roster.map_or(0, |record| record.version),
+            handoff.map_or(0, |record| record.version),
         ];
         if versions == self.published_record_versions {
             return false;
         }
+        let (roster, handoff) = (roster.cloned(), handoff.cloned());
         self.published_record_versions = versions;
         self.update_local_attributes(|local| {
             local.roster = roster.map(Arc::new);

@@ -57,6 +57,7 @@ pub struct Network {
     mtu: usize,
     partition_count_by_link: BTreeMap<(usize, usize), u32>,
     last_arrival_by_link: BTreeMap<(usize, usize), Duration>,
+    extra_delay_by_link: BTreeMap<(usize, usize), Duration>,
     /// The traffic statistics so far.
     pub traffic: TrafficStats,
 }
@@ -70,6 +71,7 @@ impl Network {
             mtu,
             partition_count_by_link: BTreeMap::new(),
             last_arrival_by_link: BTreeMap::new(),
+            extra_delay_by_link: BTreeMap::new(),
             traffic: TrafficStats::default(),
         }
     }
@@ -89,8 +91,21 @@ impl Network {
         };
     }
 
-    /// Ends all partitions, loss and duplication.
+    /// Slows down the direction from one node to another by `delay`.
+    pub(crate) fn set_extra_delay(&mut self, from: usize, to: usize, delay: Duration) {
+        self.extra_delay_by_link.insert((from, to), delay);
+    }
+
+    pub(crate) fn extra_delay(&self, from: usize, to: usize) -> Duration {
+        self.extra_delay_by_link
+            .get(&(from, to))
+            .copied()
+            .unwrap_or_default()
+    }
+
+    /// Ends all partitions, loss, duplication and slow links.
     pub fn heal(&mut self) {
+        self.extra_delay_by_link.clear();
         self.partition_count_by_link.clear();
         self.link.loss = 0.0;
         self.link.duplication = 0.0;
@@ -141,7 +156,7 @@ impl Network {
 
     fn arrival_time(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {
         let exponential = -(1.0 - rng.random::<f64>()).ln();
-        let at = now + self.link.delay + self.link.jitter.mul_f64(exponential);
+        let at = now + self.link.delay + self.extra_delay(from, to) + self.link.jitter.mul_f64(exponential);
         let last = self.last_arrival_by_link.entry((from, to)).or_default();
         if at < *last {
             self.traffic.reordered += 1;

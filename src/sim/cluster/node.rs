@@ -34,6 +34,38 @@ impl ClockError {
     }
 }
 
+/// The ID and the address of a node, which a restart can change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Host {
+    pub(crate) index: usize,
+    /// The number of times that the node has got another address.
+    pub(crate) moves: u8,
+    /// The number of times that the node has got another ID.
+    pub(crate) renames: u8,
+}
+
+impl Host {
+    pub(crate) fn new(index: usize) -> Self {
+        Self {
+            index,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn address(self) -> SocketAddr {
+        let [.., high, low] = u32::try_from(self.index).unwrap_or(u32::MAX).to_be_bytes();
+        SocketAddr::from((Ipv4Addr::new(127, self.moves, high, low), 7946))
+    }
+
+    fn node_id(self) -> NodeId {
+        let name = match self.renames {
+            0 => format!("n{:04}", self.index),
+            renames => format!("n{:04}-{renames}", self.index),
+        };
+        name.parse().expect("letters and digits are a node id")
+    }
+}
+
 /// The settings of a simulated node.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeConfig {
@@ -50,6 +82,7 @@ pub(crate) struct NodeConfig {
 
 pub(crate) struct Node {
     pub(crate) replica: ReplicaId,
+    pub(crate) host: Host,
     pub(crate) limiter: Limiter,
     pub(crate) replication: Replication,
     pub(crate) is_alive: bool,
@@ -68,12 +101,6 @@ pub(crate) struct Node {
     wall_clock_origin: UnixMillis,
     /// The time of the node's next scheduled wake-up. While it is set, only an earlier wake-up can be scheduled.
     pub(crate) wake_at: Option<Duration>,
-}
-
-/// The address of the node with this index.
-pub(crate) fn node_address(index: usize) -> SocketAddr {
-    let [.., high, low] = u32::try_from(index).unwrap_or(u32::MAX).to_be_bytes();
-    SocketAddr::from((Ipv4Addr::new(127, 0, high, low), 7946))
 }
 
 /// The index of the node with this address.
@@ -96,16 +123,15 @@ impl Node {
         self.replication.set_confirmation_patience(wait);
     }
 
-    /// Starts a new incarnation of node `index` at virtual time `now`.
+    /// Starts a new incarnation of the node `host` at virtual time `now`.
     pub(crate) fn start(
-        index: usize,
+        host: Host,
         config: &NodeConfig,
         clock: ClockError,
         seed: u64,
         now: Duration,
     ) -> Self {
-        let name = format!("n{index:04}");
-        let node: NodeId = name.parse().expect("letters and digits are a node id");
+        let node = host.node_id();
         // The generation has the same encoded size as in production, so that byte counts are realistic.
         let generation = config.wall_clock_origin.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
         let generation = match config.roster {
@@ -126,12 +152,13 @@ impl Node {
         let mut replication = Replication::new(replica.clone(), counters, config.replication.clone(), seed);
         let bounded = config.roster.clone().map(|roster| {
             let grace = config.replication.grace;
-            let (me, address) = (replica.clone(), node_address(index));
+            let (me, address) = (replica.clone(), host.address());
             BoundedNode::start(me, address, roster, mode, &mut replication, grace)
         });
         Self {
             bounded,
             replica,
+            host,
             limiter,
             replication,
             is_alive: true,
@@ -154,6 +181,11 @@ impl Node {
             monotonic: at.saturating_sub(self.started_at),
             wall: UnixMillis(u64::try_from(wall).unwrap_or(0)),
         }
+    }
+
+    /// Sets the true wall-clock time at virtual time zero.
+    pub(crate) fn set_wall_clock_origin(&mut self, origin: UnixMillis) {
+        self.wall_clock_origin = origin;
     }
 
     /// Returns the virtual time at which the node started.

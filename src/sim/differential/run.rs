@@ -477,12 +477,11 @@ impl<'s> Runner<'s> {
     fn deploy_new_limit(&mut self) {
         let now = self.world.now();
         self.world.config.rules = build_rules(self.scenario, self.scenario.limit_change.0);
-        self.world.limit_checker.limit_during_change = Some(
-            self.scenario.rules[0]
-                .limit
-                .size
-                .max(self.scenario.limit_change.0.size),
-        );
+        // A bounded window keeps its old limit.
+        let checker = &mut self.world.limit_checker;
+        checker
+            .limit_during_change
+            .get_or_insert(self.scenario.rules[0].limit.size);
         self.change_interval.get_or_insert(now..now).end = now;
     }
 
@@ -540,12 +539,14 @@ impl<'s> Runner<'s> {
                     self.record_findings();
                     self.world.inject(&Fault::Leave { node });
                 }
-                RolloutStep::Start(node)
-                    if world.nodes.get(node).is_none_or(|node| !node.is_alive) && world.may_start_node() =>
-                {
+                RolloutStep::Start(node) if world.nodes.get(node).is_none_or(|node| !node.is_alive) => {
                     let is_new = node == world.nodes.len();
                     if self.has_new_limit {
                         self.deploy_new_limit();
+                    }
+                    // A new process cannot know the old limit of the current window.
+                    if let Some(limit) = &mut self.world.limit_checker.limit_during_change {
+                        *limit = self.scenario.limit_change.0.size.max(*limit);
                     }
                     self.world.inject(&if is_new {
                         Fault::Join

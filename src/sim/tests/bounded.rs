@@ -7,20 +7,25 @@ use weir_core::WindowLimit;
 use super::{env_number_or, seed_count};
 use crate::cluster::fault::FaultReport;
 use crate::requests::request::WaitReport;
-use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, RequestDistribution, run_bounded};
+use crate::scenarios::bounded::{
+    BoundedReport, BoundedScenario, BoundedSchedule, RequestDistribution, run_bounded,
+};
 use crate::world::config::InjectedBug;
 
 /// Runs the schedule for `seed`. If it violates an invariant, the error has the end of its trace.
 fn run_seed(seed: u64) -> Result<BoundedReport, String> {
-    let mut schedule = BoundedSchedule::random(seed);
-    run_bounded(&schedule, seed).map_err(|(violation, _)| {
-        schedule.world.trace = true;
-        let trace = run_bounded(&schedule, seed).map_or_else(|(_, trace)| trace, |_| Vec::new());
-        let tail = trace
-            .len()
-            .saturating_sub(env_number_or("WEIR_TRACE", 60) as usize);
-        format!("seed {seed}: {violation}\n{}", trace[tail..].join("\n"))
-    })
+    let mut scenario = BoundedScenario::random(seed);
+    scenario
+        .run(seed)
+        .map(|(report, _)| report)
+        .map_err(|(violation, _)| {
+            scenario.schedule.world.trace = true;
+            let trace = scenario.run(seed).map_or_else(|(_, trace)| trace, |_| Vec::new());
+            let tail = trace
+                .len()
+                .saturating_sub(env_number_or("WEIR_TRACE", 60) as usize);
+            format!("seed {seed}: {violation}\n{}", trace[tail..].join("\n"))
+        })
 }
 
 /// Runs `count` seeds starting at `first`, on all cores.
@@ -94,6 +99,9 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
             ("will", faults.inherited),
             ("forgotten node", faults.forgets),
             ("switch", faults.switches),
+            ("pause", faults.pauses),
+            ("clock step", faults.clocks_set),
+            ("restored count", faults.restored),
             ("partition", faults.partitions),
             ("cut", faults.cut),
             ("loss", faults.lost),

@@ -46,9 +46,7 @@ impl Cluster {
         });
         self.run_for(SECOND);
         let now = self.wall_time();
-        self.world
-            .limit_checker
-            .record_switch_from_bounded(DEFAULT_WALL_CLOCK_ORIGIN);
+        self.world.limit_checker.give_up_guarantee();
         for node in &self.world.nodes {
             node.limiter.suspend_guarantee_before(now);
         }

@@ -2,6 +2,7 @@
 
 mod algorithms;
 mod bounded;
+mod bounded_restarts;
 mod bursts;
 mod capacity;
 mod changes;

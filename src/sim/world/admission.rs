@@ -13,6 +13,7 @@ use super::event::Event;
 use super::state::World;
 use crate::checks::eviction::TouchedRow;
 use crate::checks::oracle::Violation;
+use crate::cluster::bounded_node::BoundedNode;
 use crate::requests::request::{Request, UpstreamExchange, WaitReport};
 use crate::requests::waiting::{RequestWaker, Waiter, lock};
 
@@ -217,7 +218,7 @@ impl World {
             let row = RowKey { rule, window, key };
             rows.push((row, state.limit));
             if is_admitted {
-                self.record_admission(node, row, state.limit, charge.hits.get().into())?;
+                self.record_admission(node, (state.rule, row), state.limit, charge.hits.get().into())?;
                 if self.waits.measures_convergence && state.remaining * 10 <= state.limit {
                     self.follow(node, row);
                 }
@@ -248,8 +249,15 @@ impl World {
         }
     }
 
-    fn record_admission(&mut self, node: usize, row: RowKey, limit: u64, hits: u64) -> Result<(), Violation> {
+    fn record_admission(
+        &mut self,
+        node: usize,
+        (rule, row): (usize, RowKey),
+        limit: u64,
+        hits: u64,
+    ) -> Result<(), Violation> {
         let at = &self.nodes[node];
+        let follows_cluster = at.limiter.rules()[rule].mode.is_none();
         let counters = at.limiter.counters();
         let view = counters.find(&row).and_then(|found| counters.view(found));
         self.oracle.count(row, &at.replica, hits);
@@ -258,7 +266,12 @@ impl World {
             limit,
             hits,
             decided_in_bounded_mode: view.is_some_and(|view| view.bounded),
-            node_started_after_mode_switch: at.started_at() >= self.bounded_mode_switch_at,
+            node_mode: at
+                .bounded
+                .as_ref()
+                .filter(|_| follows_cluster)
+                .map(BoundedNode::sync_mode),
+            node_predates_switches: at.started_at() < self.first_mode_switch_at,
         };
         let result = self.limit_checker.check_admission(&admission);
         result.map_err(|what| self.violation(format!("n{node}: {what}")))

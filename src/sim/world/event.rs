@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weir_core::replica::ReplicaId;
 use weir_core::{KeyHash, RowKey};
 
+use super::deployment::RestartChange;
 use crate::cluster::bounded_node::MemberUpdates;
 use crate::cluster::flood::FloodKind;
 
@@ -38,6 +39,11 @@ pub(crate) enum Event {
     },
     StopAfterLeave {
         node: usize,
+    },
+    /// A stopped node starts again.
+    Restart {
+        node: usize,
+        change: RestartChange,
     },
     /// A round of membership gossip.
     MembershipRound {

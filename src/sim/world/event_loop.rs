@@ -98,6 +98,7 @@ impl World {
                 self.schedule_membership_detection();
             }
             Event::StopAfterLeave { node } => self.stop_node(node),
+            Event::Restart { node, change } => self.restart_with(node, change),
             Event::Flood {
                 node,
                 flood,
@@ -130,6 +131,7 @@ impl World {
     pub(super) fn stop_node(&mut self, node: usize) {
         self.nodes[node].is_alive = false;
         self.node_stop_times.push(self.now);
+        self.schedule_planned_restart(node);
         self.schedule_membership_detection();
     }
 
@@ -180,7 +182,15 @@ impl World {
                 self.table_checker
                     .record_sent_frame(&self.nodes[node].replica, &transmit.payload);
             }
-            for to in transmit.to.iter().filter_map(|to| node_index_of(*to)) {
+            for address in transmit.to.iter() {
+                let has_moved = |to: &usize| {
+                    self.nodes
+                        .get(*to)
+                        .is_some_and(|it| it.host.address() != *address)
+                };
+                let Some(to) = node_index_of(*address).filter(|to| !has_moved(to)) else {
+                    continue;
+                };
                 if self.injected_bug() == Some(InjectedBug::Undeducted) {
                     self.refund_grants(node, &transmit.payload, to);
                 }

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use rand::Rng;
-use weir_core::gossip::codec::DeltaRow;
 
 use super::event::Event;
 use crate::cluster::fault::Fault;
 use crate::cluster::flood::{self, FloodKind};
 use crate::cluster::network::LinkConfig;
-use crate::cluster::node::Node;
+use crate::cluster::node::{Host, Node};
 use crate::world::state::World;
 
 impl World {
@@ -23,15 +22,11 @@ impl World {
                 self.stop_node(*node);
             }
             Fault::Restart { node } | Fault::Restore { node }
-                if *node < self.nodes.len() && !self.nodes[*node].is_alive && self.may_start_node() =>
+                if *node < self.nodes.len() && !self.nodes[*node].is_alive =>
             {
-                let restores = matches!(fault, Fault::Restore { .. });
-                let snapshot = restores.then(|| self.nodes[*node].snapshot(self.now));
-                self.restart(*node, &snapshot.unwrap_or_default());
-                self.faults.restarts += 1;
-                self.schedule_membership_detection();
+                self.restart(self.nodes[*node].host, matches!(fault, Fault::Restore { .. }));
             }
-            Fault::Join if self.may_start_node() => {
+            Fault::Join => {
                 self.start_new_node();
                 self.faults.joins += 1;
                 self.schedule_membership_detection();
@@ -117,18 +112,26 @@ impl World {
         }
     }
 
-    fn restart(&mut self, index: usize, snapshot: &[DeltaRow]) {
+    /// Starts a stopped node again as `host`. If it `restores`, it loads its last counts from a snapshot.
+    pub(super) fn restart(&mut self, host: Host, restores: bool) {
+        let index = host.index;
+        let snapshot = restores
+            .then(|| self.nodes[index].snapshot(self.now))
+            .unwrap_or_default();
         let (evicted, rejected) = self.nodes[index].evicted_and_rejected_rows();
         self.faults.evicted += evicted;
         self.faults.refused += rejected;
         let clock = self.nodes[index].clock_error;
-        let mut node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
+        let config = self.node_config();
+        let mut node = Node::start(host, &config, clock, self.rng.random(), self.now);
         let now = node.now(self.now);
-        self.faults.restored += node.replication.restore(snapshot, now) as u64;
+        self.faults.restored += node.replication.restore(&snapshot, now) as u64;
         self.nodes[index] = node;
         self.nodes[index].set_lease_wait(self.lease_wait);
         self.start_membership(index);
         self.flush(index);
+        self.faults.restarts += 1;
+        self.schedule_membership_detection();
     }
 
     pub(super) fn set_partition(&mut self, side: &[usize], one_way: bool, is_cut: bool) {

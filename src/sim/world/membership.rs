@@ -40,6 +40,7 @@ impl World {
             let generation = self.nodes[node].replica.generation.0;
             let first = round.mul_f64(self.rng.random());
             self.schedule_in(first, Event::MembershipRound { node, generation });
+            self.update_all_listings();
         }
     }
 
@@ -86,12 +87,12 @@ impl World {
         self.mailbox.last_id += 1;
         let message_id = self.mailbox.last_id;
         self.mailbox.messages.insert(message_id, Arc::clone(updates));
-        let delay = delay.mul_f64(self.rng.random());
+        let delay = delay.mul_f64(self.rng.random()) + self.network.extra_delay(from, to);
         self.schedule_in(delay, Event::MemberUpdate { to, message_id });
     }
 
     pub(crate) fn receive_updates(&mut self, to: usize, message_id: u64) {
-        let Some(updates) = self.mailbox.messages.remove(&message_id) else {
+        let Some(mut updates) = self.mailbox.messages.remove(&message_id) else {
             return;
         };
         let sabotage = self.injected_bug();
@@ -99,18 +100,20 @@ impl World {
         let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {
             return;
         };
-        let mut updates = updates.as_ref().clone();
         if let Some(sabotage) = sabotage {
-            updates.iter_mut().for_each(|(_, it)| corrupt_state(it, sabotage));
+            Arc::make_mut(&mut updates)
+                .iter_mut()
+                .for_each(|(_, it)| corrupt_state(it, sabotage));
         }
-        if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_update_scheduled, true) {
+        if state.merge_updates(&updates) && !std::mem::replace(&mut state.is_view_update_scheduled, true) {
             // Updates that arrive close together are applied together.
             let soon = Duration::from_millis(self.rng.random_range(0..5));
             self.schedule_in(soon, Event::UpdateMembershipView { node: to });
         }
     }
 
-    /// Sets the peers that the failure detector of `node` considers alive, and merges their current states.
+    /// Sets the peers that the failure detector of `node` considers alive. Their current states arrive with that, unless the
+    /// deployment is irregular.
     pub(crate) fn set_live_peers(&mut self, node: usize, live: &[usize]) {
         let Some(retention) = self.config.bounded.as_ref().map(|bounded| bounded.retention) else {
             return;
@@ -125,12 +128,15 @@ impl World {
         if let Some(state) = &mut self.nodes[node].bounded {
             let ids = updates.iter().map(|(replica, _)| replica.clone()).collect();
             state.set_live_replicas(ids, self.now, retention);
-            state.merge_updates(updates);
+            if !self.deployment.is_irregular {
+                state.merge_updates(&updates);
+            }
         }
     }
 
     /// Applies the current membership state to the limiter, replication and escrow of `node`.
     pub(crate) fn update_membership_view(&mut self, node: usize) {
+        self.update_listing(node);
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {

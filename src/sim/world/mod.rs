@@ -5,11 +5,13 @@
 //! - `admission`, `exchanges`: requests before and after their admission.
 //! - `faults`: fault injection.
 //! - `membership`, `operator`, `sabotage`: membership gossip, operator actions and deliberate defects in bounded mode.
+//! - `deployment`: listed nodes, differing settings and restarts in bounded mode.
 //! - `convergence`, `repair_checks`, `token_checks`: checks across nodes.
 
 pub(crate) mod admission;
 pub(crate) mod config;
 mod convergence;
+pub(crate) mod deployment;
 mod event;
 mod event_loop;
 mod exchanges;

@@ -24,6 +24,7 @@ impl World {
         let id = self.nodes[node].replica.node.clone();
         let now = self.nodes[other].now(self.now).wall;
         if self.nodes[node].is_alive {
+            self.limit_checker.exclusions.forgotten_running_nodes += 1;
             return false;
         }
         let Some(state) = &mut self.nodes[other].bounded else {
@@ -40,13 +41,15 @@ impl World {
             return Ok(());
         };
         let now = self.nodes[at].now(self.now).wall;
-        let nodes: BTreeSet<_> = self.nodes.iter().map(|node| node.replica.node.clone()).collect();
         if let Some(state) = &mut self.nodes[at].bounded {
-            for node in nodes {
+            let members = state.escrow.status().members.into_iter();
+            let nodes: BTreeSet<_> = members.map(|member| member.replica.node).collect();
+            for node in nodes.into_iter().filter(|node| !node.is_address()) {
                 // This correctly fails for a node whose only incarnation is alive.
                 let _ = state.escrow.forget(&node, now);
             }
         }
+        self.forget_silent_addresses(at);
         self.gossip_and_check_rows(at, &[])
     }
 
@@ -60,16 +63,11 @@ impl World {
         let Some(state) = bounded.filter(|s| s.sync_mode().mode != mode || s.sync_mode().version == 0) else {
             return false;
         };
+        let previous = state.sync_mode();
         state.switch_sync_mode(mode, &at.limiter, now);
         at.replication.handle_local_change(now);
-        if mode == SyncMode::Bounded {
-            // Nodes that start after this command count as new.
-            self.bounded_mode_switch_at = self.now;
-            self.limit_checker
-                .record_switch_to_bounded(state.sync_mode().from);
-        } else {
-            self.limit_checker.record_switch_from_bounded(now.wall);
-        }
+        self.first_mode_switch_at = self.first_mode_switch_at.min(self.now);
+        self.limit_checker.record_switch(previous, state.sync_mode());
         if self.rng.random_bool(0.5) {
             self.configured_mode = mode;
         }
@@ -92,22 +90,6 @@ impl World {
         self.flush(node);
     }
 
-    /// Returns whether another node may start. If too many nodes are unaware of the active group, they could form a second one
-    /// (docs/internals/bounded.md, §3.1).
-    pub(crate) fn may_start_node(&self) -> bool {
-        // A node that may form a group alone first listens for existing groups, so it can always start.
-        let Some(bounded) = self.config.bounded.as_ref().filter(|b| b.roster.min_roster > 1) else {
-            return true;
-        };
-        let aware = |node: &usize| {
-            let state = self.nodes[*node].bounded.as_ref();
-            state.is_some_and(|state| state.escrow.status().members.iter().any(|member| member.active))
-        };
-        let alive = self.alive();
-        let unaware = alive.iter().filter(|node| !aware(node)).count();
-        unaware + 1 < bounded.roster.min_roster || unaware == alive.len()
-    }
-
     pub(crate) fn inject_bounded_fault(&mut self, fault: &Fault) {
         match fault {
             Fault::Forget { node } if *node < self.nodes.len() => {
@@ -117,6 +99,9 @@ impl World {
                 if let Some(node) = self.serving().first().copied() {
                     self.faults.switches += u64::from(self.switch_mode(node, *mode));
                 }
+            }
+            Fault::Restart { node } | Fault::Restore { node } if self.is_alive(*node) => {
+                self.limit_checker.exclusions.duplicate_starts += 1;
             }
             _ => {}
         }

@@ -11,6 +11,7 @@ use weir_core::gossip::Replication;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 use super::config::WorldConfig;
+use super::deployment::Deployment;
 use super::event::{Event, MembershipMailbox};
 use crate::checks::bounded_limit::LimitChecker;
 use crate::checks::eviction::{CounterTableChecker, TouchedRow};
@@ -18,7 +19,7 @@ use crate::checks::oracle::{Oracle, Violation};
 use crate::checks::propagation::PropagationTracker;
 use crate::cluster::fault::FaultReport;
 use crate::cluster::network::Network;
-use crate::cluster::node::{ClockError, Node, NodeConfig, node_address};
+use crate::cluster::node::{ClockError, Host, Node, NodeConfig};
 use crate::requests::waiting::RequestTracker;
 
 /// The number of trace lines retained for a failure report.
@@ -44,8 +45,9 @@ pub struct World {
     pub(crate) limit_checker: LimitChecker,
     pub(crate) waits: RequestTracker,
     pub(crate) mailbox: MembershipMailbox,
-    /// When the operator last switched to bounded mode.
-    pub(crate) bounded_mode_switch_at: Duration,
+    pub(crate) deployment: Deployment,
+    /// When the operator first switched the mode.
+    pub(crate) first_mode_switch_at: Duration,
     /// The mode in the configuration of nodes that start from now on.
     pub(crate) configured_mode: SyncMode,
     /// The longest that requests wait for a lease.
@@ -71,10 +73,11 @@ impl World {
             oracle: Oracle::default(),
             table_checker: CounterTableChecker::default(),
             propagation: PropagationTracker::default(),
-            limit_checker: LimitChecker::default(),
+            limit_checker: LimitChecker::new(config.mode),
             waits: RequestTracker::default(),
             mailbox: MembershipMailbox::default(),
-            bounded_mode_switch_at: Duration::MAX,
+            deployment: Deployment::default(),
+            first_mode_switch_at: Duration::MAX,
             configured_mode: config.mode,
             lease_wait: Duration::ZERO,
             partitions_detected_at: Duration::ZERO,
@@ -295,11 +298,11 @@ impl World {
         node.is_some_and(|node| node.is_alive && !node.is_hostile)
     }
 
-    pub(super) fn node_config(&self) -> NodeConfig {
+    pub(super) fn node_config(&mut self) -> NodeConfig {
         NodeConfig {
             rules: self.config.rules.clone(),
             mode: self.configured_mode,
-            roster: self.config.bounded.as_ref().map(|bounded| bounded.roster.clone()),
+            roster: self.next_roster_config(),
             send_thresholds: self.config.significance,
             max_keys: self.config.max_keys,
             replication: self.config.replication.clone(),
@@ -314,7 +317,8 @@ impl World {
             drift_ppm: self.rng.random_range(-drift..=drift),
         };
         let index = self.nodes.len();
-        let node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
+        let config = self.node_config();
+        let node = Node::start(Host::new(index), &config, clock, self.rng.random(), self.now);
         self.nodes.push(node);
         self.nodes[index].set_lease_wait(self.lease_wait);
         self.start_membership(index);
@@ -338,6 +342,7 @@ impl World {
         let seems_dead = |peer: &Node| {
             let cpu = peer.cpu.as_ref();
             cpu.is_some_and(|cpu| cpu.is_declared_dead(self.now))
+                || self.deployment.is_irregular && peer.paused_until > self.now
         };
         let live: Vec<_> = (0..self.nodes.len())
             .filter(|peer| self.nodes[*peer].is_alive && !seems_dead(&self.nodes[*peer]))
@@ -350,7 +355,7 @@ impl World {
             self.update_membership_view(node);
             return self.flush(node);
         }
-        let member = |peer: usize| (self.nodes[peer].replica.clone(), node_address(peer));
+        let member = |peer: usize| (self.nodes[peer].replica.clone(), self.nodes[peer].host.address());
         let live: Vec<_> = live.into_iter().map(member).collect();
         self.add_trace(|| format!("n{node} sees {live:?}"));
         let now = self.nodes[node].now(self.now);

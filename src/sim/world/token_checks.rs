@@ -1,7 +1,7 @@
 //! Checks that nodes in bounded mode neither create tokens nor spend them twice.
 
-use weir_core::RowKey;
 use weir_core::gossip::codec::{Body, decode};
+use weir_core::{RowKey, SyncMode};
 
 use super::state::World;
 use crate::checks::oracle::Violation;
@@ -26,9 +26,15 @@ impl World {
         let granted: u64 = granted.sum();
         let consumed = admitted + granted;
         // A full table evicts rows of ended windows. If a late frame restores one, it has no tokens, and a higher count or none.
-        let may_differ = view.own > consumed || view.own == 0 && counters.stats().evicted > 0;
+        // So does a row that expired when the clock jumped ahead.
+        let was_removed = counters.stats().evicted > 0 || self.faults.clocks_set > 0;
+        let may_differ = view.own > consumed || view.own == 0 && was_removed;
         let came_back = self.has_window_ended(node, row) && may_differ && view.rights() == 0;
-        if view.own != consumed && !came_back && self.injected_bug().is_none() {
+        // In other modes, a row can start with the highest evicted count, or with the node's own count from a snapshot.
+        let was_unbounded = self.config.mode != SyncMode::Bounded || self.first_mode_switch_at <= self.now;
+        let may_inherit = counters.stats().evicted > 0 || self.faults.restored > 0;
+        let inherited_count = was_unbounded && may_inherit && view.own > consumed;
+        if view.own != consumed && !came_back && !inherited_count && self.injected_bug().is_none() {
             return Err(self.violation(format!(
                 "n{node} admitted {admitted} and granted {granted} of {row:?}, and consumed {}",
                 view.own

@@ -3,6 +3,7 @@
 //! Every admission is checked. After the network heals, every node must get a share again, and the whole limit must be
 //! admitted.
 
+pub(crate) mod incidents;
 mod random;
 
 use std::time::Duration;
@@ -10,16 +11,18 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use smallvec::smallvec;
-use weir_core::bounded::NoShareReason;
 use weir_core::decide::Charge;
 use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
+use crate::checks::exclusions::Exclusions;
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
 use crate::cluster::network::LinkConfig;
 use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
+use crate::world::deployment::Deployment;
 use crate::world::state::World;
+use incidents::{Incident, LINK_DELAY_MAX};
 
 /// The time from the announcement of a mode switch until it takes effect.
 const MODE_SWITCH_DELAY: Duration = Duration::from_secs(5);
@@ -27,7 +30,7 @@ const MODE_SWITCH_DELAY: Duration = Duration::from_secs(5);
 const FAILURE_DETECTION_TIME: Duration = Duration::from_millis(1_200);
 /// The longest time that the operator takes to remove all stopped nodes from the roster.
 const NODE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The number of windows within which every node must have a share again.
+/// The number of windows within which the whole limit must be available again.
 const WINDOWS_TO_HEAL: u32 = 3;
 /// The multiple of the limit that is offered in the final phase.
 const OVERLOAD_FACTOR: u64 = 10;
@@ -111,31 +114,79 @@ pub struct BoundedReport {
 /// # Errors
 /// The first invariant that did not hold, with the last lines of the trace if the world keeps one.
 pub fn run_bounded(schedule: &BoundedSchedule, seed: u64) -> Result<BoundedReport, (Violation, Vec<String>)> {
-    let mut world = World::new(schedule.world.clone(), seed);
-    let outcome = play_schedule(&mut world, schedule, seed);
-    outcome.map_err(|violation| (violation, world.trace().map(str::to_owned).collect()))
+    BoundedScenario::from(schedule.clone())
+        .run(seed)
+        .map(|(report, _)| report)
 }
 
-fn play_schedule(
+/// A [`BoundedSchedule`] with the faults and properties of a deployment that this released type cannot hold.
+#[derive(Clone, Debug)]
+pub struct BoundedScenario {
+    /// The cluster and its requests.
+    pub schedule: BoundedSchedule,
+    /// All faults, including those of the schedule, in order.
+    pub(crate) incidents: Vec<(Duration, Incident)>,
+    pub(crate) deployment: Deployment,
+    /// What the generator has left out.
+    exclusions: Exclusions,
+}
+
+impl From<BoundedSchedule> for BoundedScenario {
+    fn from(schedule: BoundedSchedule) -> Self {
+        let faults = schedule.faults.iter().cloned();
+        Self {
+            incidents: faults.map(|(at, fault)| (at, Incident::Fault(fault))).collect(),
+            schedule,
+            deployment: Deployment::default(),
+            exclusions: Exclusions::default(),
+        }
+    }
+}
+
+impl BoundedScenario {
+    /// Runs the scenario to its end and checks every invariant. Also returns what it skipped.
+    ///
+    /// # Errors
+    /// Those of [`run_bounded`].
+    pub fn run(&self, seed: u64) -> Result<(BoundedReport, Exclusions), (Violation, Vec<String>)> {
+        let mut world = World::new(self.schedule.world.clone(), seed);
+        world.deployment = self.deployment.clone();
+        world.limit_checker.exclusions = self.exclusions;
+        world.update_all_listings();
+        match play_scenario(&mut world, self, seed) {
+            Ok(report) => Ok((report, world.limit_checker.exclusions)),
+            Err(violation) => Err((violation, world.trace().map(str::to_owned).collect())),
+        }
+    }
+}
+
+fn play_scenario(
     world: &mut World,
-    schedule: &BoundedSchedule,
+    scenario: &BoundedScenario,
     seed: u64,
 ) -> Result<BoundedReport, Violation> {
-    let mut faults = schedule.faults.iter().peekable();
+    let schedule = &scenario.schedule;
+    let mut incidents = scenario.incidents.iter().peekable();
     for arrival in &schedule.requests {
-        while let Some((at, fault)) = faults.next_if(|(at, _)| *at <= arrival.at) {
+        while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= arrival.at) {
             world.run_until(*at)?;
-            world.inject(fault);
+            world.inject_incident(incident);
         }
         world.run_until(arrival.at)?;
         send_request(world, arrival, schedule.wait)?;
     }
-    for (at, fault) in faults {
+    for (at, incident) in incidents {
         world.run_until(*at)?;
-        world.inject(fault);
+        world.inject_incident(incident);
     }
     world.run_until(schedule.heals_at)?;
-    heal_and_check_shares(world, schedule)?;
+    end_faults(world, scenario)?;
+    // The overload starts with the next window.
+    let longest = window_periods(world).map(Period::nominal).max();
+    let deadline = world.now() + longest.unwrap_or_default() * (WINDOWS_TO_HEAL - 1);
+    while world.now() < deadline && !world.is_divided_among_serving_nodes() {
+        world.run_until(deadline.min(world.now() + Duration::from_millis(200)))?;
+    }
     let rng = &mut SmallRng::seed_from_u64(seed);
     let (last, unjudged) = exhaust_limit(world, schedule, rng)?;
     let alive = world.serving();
@@ -161,7 +212,8 @@ fn client_key(client: u64) -> KeyHash {
 }
 
 fn send_request(world: &mut World, arrival: &Arrival, wait: Duration) -> Result<(), Violation> {
-    let serving = world.serving();
+    let mut serving = world.serving();
+    serving.retain(|node| world.nodes[*node].paused_until <= world.now());
     let Some(node) = serving.get(arrival.choice as usize % serving.len().max(1)) else {
         return Ok(());
     };
@@ -182,20 +234,31 @@ fn window_periods(world: &World) -> impl Iterator<Item = Period> {
     world.rule(0).windows.iter().map(|window| window.period)
 }
 
-/// Heals the network and removes stopped nodes from the roster. Checks that every node has a share within three windows.
-fn heal_and_check_shares(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violation> {
+/// Heals the network, starts stopped nodes together, and removes the remaining ones from the roster.
+fn end_faults(world: &mut World, scenario: &BoundedScenario) -> Result<(), Violation> {
+    let schedule = &scenario.schedule;
     world.heal();
-    // Restart nodes one at a time. If many start together before they learn of the existing group, they might form a second
-    // group.
+    world.deployment.planned_restarts.clear();
+    if scenario
+        .incidents
+        .iter()
+        .any(|(_, it)| matches!(it, Incident::SetLinkDelay { .. }))
+    {
+        world.run_until(world.now() + LINK_DELAY_MAX)?;
+    }
+    while world.alive() != world.serving() {
+        world.run_until(world.now() + Duration::from_millis(100))?;
+    }
     for node in 0..world.nodes.len() {
         if world.serving().len() < schedule.world.nodes && !world.nodes[node].is_alive {
             world.inject(&Fault::Restart { node });
-            let noticed = world.now() + schedule.world.detection.1 + gossip_delay(schedule) * 2;
-            world.run_until(noticed)?;
         }
     }
-    let noticed = world.now() + FAILURE_DETECTION_TIME + gossip_delay(schedule) * 3;
-    world.run_until(noticed)?;
+    let detection_time = FAILURE_DETECTION_TIME + gossip_delay(schedule) * 3;
+    world.run_until(world.now() + detection_time)?;
+    if world.restart_superseded_nodes() {
+        world.run_until(world.now() + detection_time)?;
+    }
     if world.has_unbounded_node() {
         let mode = SyncMode::Bounded;
         world.inject(&Fault::Switch { mode });
@@ -207,18 +270,7 @@ fn heal_and_check_shares(world: &mut World, schedule: &BoundedSchedule) -> Resul
         world.forget_stopped()?;
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
-    let longest = window_periods(world).map(Period::nominal).max();
-    let longest = longest.unwrap_or_default();
-    let skew = roster_clock_skew(schedule);
-    world.run_until(world.now() + longest * WINDOWS_TO_HEAL + skew)?;
-    // Check in the middle of a window, not at its start.
-    let shortest = window_periods(world).min_by_key(|period| period.nominal());
-    if let Some(period) = shortest {
-        let window = period.window_at(world.true_wall_time());
-        let middle = window.end.since(world.true_wall_time()) + period.nominal() / 2;
-        world.run_until(world.now() + middle)?;
-    }
-    world.check_shares()
+    Ok(())
 }
 
 fn gossip_delay(schedule: &BoundedSchedule) -> Duration {
@@ -269,6 +321,8 @@ fn exhaust_limit(
         })
         .collect();
     arrivals.sort_unstable();
+    world.run_until(begins)?;
+    world.check_shares()?;
     for arrival in &arrivals {
         world.run_until(arrival.at)?;
         send_request(world, arrival, schedule.wait)?;
@@ -286,8 +340,7 @@ fn exhaust_limit(
     // With two windows, a node that lacks tokens in one window gives away its tokens of the other window. Two nodes may
     // therefore swap tokens.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == RequestDistribution::Burst;
-    let is_checked =
-        !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
+    let is_checked = !may_swap && !schedule.overflows && (has_long_wait || is_large);
     if is_checked && admitted < needed {
         return Err(world.violation(format!(
             "{admitted} of {spendable} admitted of {row:?} when {count} requests of {hits} came {:?} to {nodes} nodes and waited {:?}; limits {:?}; {:?}",
@@ -317,23 +370,42 @@ impl World {
         })
     }
 
+    /// Restarts the nodes whose clock went back across a restart, as the manual says. Returns whether there were any.
+    fn restart_superseded_nodes(&mut self) -> bool {
+        let is_superseded = |node: &usize| {
+            let status = self.nodes[*node]
+                .bounded
+                .as_ref()
+                .map(|bounded| bounded.escrow.status());
+            let me = &self.nodes[*node].replica;
+            let mut members = status.into_iter().flat_map(|status| status.members);
+            members.any(|it| it.replica.node == me.node && it.replica.generation > me.generation)
+        };
+        let superseded = Vec::from_iter(self.serving().into_iter().filter(is_superseded));
+        for &node in &superseded {
+            self.inject(&Fault::Crash { node });
+            self.inject(&Fault::Restart { node });
+        }
+        !superseded.is_empty()
+    }
+
     fn has_unbounded_node(&self) -> bool {
         let serving = self.serving().into_iter();
         let mut modes = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         modes.any(|bounded| bounded.sync_mode().mode != SyncMode::Bounded)
     }
 
-    /// Whether every node has a share of every window in progress.
-    fn all_have_shares(&self) -> bool {
-        self.check_shares().is_ok()
-            && !self.serving().is_empty()
-            && self.serving().into_iter().all(|node| {
-                let bounded = self.nodes[node].bounded.as_ref();
-                bounded.is_some_and(|bounded| bounded.escrow.reading().shares_blocked == 0)
-            })
+    /// Returns whether the serving nodes, and no others, have the shares of all current windows.
+    fn is_divided_among_serving_nodes(&self) -> bool {
+        let serving = self.serving();
+        let states = serving
+            .iter()
+            .filter_map(|node| self.nodes[*node].bounded.as_ref());
+        let mut periods = states.flat_map(|state| state.escrow.status().periods);
+        periods.all(|period| period.divisor == Some(serving.len()))
     }
 
-    /// Checks that every serving node has a share of every current window, unless too few nodes have joined.
+    /// Checks that every serving node has a share of every current window.
     fn check_shares(&self) -> Result<(), Violation> {
         for node in self.serving() {
             let Some(bounded) = &self.nodes[node].bounded else {
@@ -341,8 +413,7 @@ impl World {
             };
             let status = bounded.escrow.status();
             for period in &status.periods {
-                if period.divisor.is_some() || matches!(period.blocked, Some(NoShareReason::Gathering { .. }))
-                {
+                if period.divisor.is_some() {
                     continue;
                 }
                 let mode = |node: usize| (node, self.nodes[node].bounded.as_ref().map(|s| s.sync_mode()));

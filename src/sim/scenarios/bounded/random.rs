@@ -8,12 +8,54 @@ use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
-use super::{Arrival, BoundedSchedule, MODE_SWITCH_DELAY, RequestDistribution};
+use super::incidents::{Incident, IncidentGenerator};
+use super::{Arrival, BoundedScenario, BoundedSchedule, MODE_SWITCH_DELAY, RequestDistribution};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::LinkConfig;
 use crate::cluster::node::DEFAULT_WALL_CLOCK_ORIGIN;
 use crate::scenarios::gossip::simulated_rule;
 use crate::world::config::{BoundedWorldConfig, WorldConfig};
+use crate::world::deployment::Deployment;
+
+/// The time within which a node sees a running peer as live, although messages are lost and late.
+const FORGET_AFTER_MIN: Duration = Duration::from_secs(3);
+
+impl BoundedScenario {
+    /// Generates the scenario for `seed`.
+    #[must_use]
+    pub fn random(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(seed ^ 0x696e_6369_6465_6e74);
+        let mut scenario = Self::from(BoundedSchedule::random(seed));
+        let (world, heals_at) = (&mut scenario.schedule.world, scenario.schedule.heals_at);
+        let roster = &mut world.bounded.as_mut().expect("the schedule is bounded").roster;
+        let generator = IncidentGenerator {
+            rng,
+            nodes: world.nodes,
+            until: heals_at,
+            clock_offset_max_ms: clock_offset_max_ms(roster.skew).into(),
+            incidents: Vec::new(),
+        };
+        scenario.incidents.extend(generator.generate());
+        scenario.deployment = Deployment {
+            has_spare_seed: rng.random_bool(0.15),
+            drops_stopped_nodes: rng.random(),
+            is_irregular: rng.random_bool(0.7),
+            ..Deployment::default()
+        };
+        if scenario.deployment.has_spare_seed {
+            scenario
+                .incidents
+                .push((heals_at / 10, Incident::ForgetSilentAddresses));
+        }
+        scenario.incidents.sort_by_key(|(at, _)| *at);
+        if rng.random_bool(0.3) {
+            let silence: Duration = scenario.incidents.iter().map(|(_, it)| it.silence()).sum();
+            roster.forget_after = (silence < FORGET_AFTER_MIN).then_some(silence + FORGET_AFTER_MIN);
+            scenario.exclusions.forget_timers = roster.forget_after.is_none().into();
+        }
+        scenario
+    }
+}
 
 impl BoundedSchedule {
     /// Generates the schedule for `seed`.
@@ -39,7 +81,7 @@ impl BoundedSchedule {
         ];
         let spread = distributions[rng.random_range(0..3)];
         let mut schedule = Self {
-            world: random_world(rng, (nodes, joins), windows),
+            world: random_world(rng, nodes, windows),
             faults: random_faults(rng, (nodes, joins), heals_at),
             requests: Vec::new(),
             wait,
@@ -58,11 +100,17 @@ impl BoundedSchedule {
         } else {
             rng.random_range(1..=6)
         };
-        let most_hits = if rng.random_bool(0.5) { 1 } else { 5 };
-        schedule.requests = random_requests(rng, (heals_at, shortest), clients, (spread, most_hits), wait);
         if rng.random_bool(0.15) {
-            schedule.add_mode_switch(rng);
+            schedule.add_mode_switches(rng);
         }
+        let most_hits = if rng.random_bool(0.5) { 1 } else { 5 };
+        schedule.requests = random_requests(
+            rng,
+            (schedule.heals_at, shortest),
+            clients,
+            (spread, most_hits),
+            wait,
+        );
         schedule
     }
 
@@ -93,19 +141,20 @@ impl BoundedSchedule {
         }
     }
 
-    /// Makes the cluster start in another mode, and switch to bounded mode later.
-    fn add_mode_switch(&mut self, rng: &mut SmallRng) {
-        let modes = [SyncMode::Local, SyncMode::Gossip];
-        self.world.mode = modes[rng.random_range(0..2)];
-        let at = self.heals_at.mul_f64(rng.random_range(0.0..0.3));
-        let mode = SyncMode::Bounded;
-        self.faults.push((at, Fault::Switch { mode }));
-        if rng.random_bool(0.3) {
-            let at = self.heals_at.mul_f64(rng.random_range(0.3..0.9));
-            let mode = modes[rng.random_range(0..2)];
+    /// Makes the cluster start in any mode, and switch to and from bounded mode up to three times.
+    fn add_mode_switches(&mut self, rng: &mut SmallRng) {
+        let modes = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
+        self.world.mode = modes[rng.random_range(0..3)];
+        let (mut at, mut mode) = (Duration::ZERO, self.world.mode);
+        for _ in 0..rng.random_range(1..=3) {
+            at += self.heals_at.mul_f64(rng.random_range(0.0..0.4));
+            mode = match mode {
+                SyncMode::Bounded => modes[rng.random_range(0..2)],
+                _ => SyncMode::Bounded,
+            };
             self.faults.push((at, Fault::Switch { mode }));
         }
-        self.heals_at += MODE_SWITCH_DELAY;
+        self.heals_at = self.heals_at.max(at + Duration::from_secs(2)) + MODE_SWITCH_DELAY;
         self.faults.sort_by_key(|(at, _)| *at);
     }
 }
@@ -133,11 +182,7 @@ fn random_windows(rng: &mut SmallRng) -> Vec<WindowLimit> {
     windows.collect()
 }
 
-fn random_world(
-    rng: &mut SmallRng,
-    (nodes, joins): (usize, usize),
-    windows: Vec<WindowLimit>,
-) -> WorldConfig {
+fn random_world(rng: &mut SmallRng, nodes: usize, windows: Vec<WindowLimit>) -> WorldConfig {
     let lengths = windows.iter().map(|window| window.period.nominal());
     let shortest = lengths.min().unwrap_or_default();
     // Keep the skew small enough that all nodes agree on the current window most of the time.
@@ -149,8 +194,9 @@ fn random_world(
     let bounded = BoundedWorldConfig {
         roster: RosterConfig {
             skew,
-            min_roster: rng.random_range((nodes + joins) / 2 + 1..=nodes),
-            strict_start: rng.random_bool(0.5),
+            min_roster: RosterConfig::ALL_NODES,
+            // As with `cluster.dns`. A node that lists no other may otherwise spend a window again, which the manual states.
+            strict_start: true,
             retire_on_restart: rng.random_bool(0.7),
             forget_after: None,
             listen: Duration::ZERO,
@@ -160,9 +206,6 @@ fn random_world(
         retention: Duration::from_millis(rng.random_range(2_000..=60_000)),
         sabotage: None,
     };
-    // Leave a margin for clock drift, which is below 20 ms per minute.
-    let half_skew_ms = u32::try_from(skew.as_millis() / 2).unwrap_or(0);
-    let skew_ms = half_skew_ms.saturating_sub(10);
     WorldConfig {
         replication: ReplicationConfig {
             frame_bytes_max: if rng.random_bool(0.5) { 1_140 } else { 420 },
@@ -174,13 +217,21 @@ fn random_world(
             loss: if lossy { rng.random_range(0.0..0.3) } else { 0.0 },
             duplication: if lossy { rng.random_range(0.0..0.2) } else { 0.0 },
         },
-        skew_ms: rng.random_range(0..=skew_ms),
+        skew_ms: rng.random_range(0..=clock_offset_max_ms(skew)),
         drift_ppm: 150,
         starts_at: UnixMillis(DEFAULT_WALL_CLOCK_ORIGIN.0 + rng.random_range(0..10_000)),
         bounded: Some(bounded),
         detection: (Duration::from_millis(50), Duration::from_millis(800)),
         ..WorldConfig::quiet(nodes, vec![rule], SyncMode::Bounded)
     }
+}
+
+/// Returns the largest clock offset that keeps two clocks within `skew`. It leaves a margin for drift, which is below 20 ms
+/// per minute.
+fn clock_offset_max_ms(skew: Duration) -> u32 {
+    u32::try_from(skew.as_millis() / 2)
+        .unwrap_or(0)
+        .saturating_sub(10)
 }
 
 fn random_faults(
