@@ -26,6 +26,7 @@ ipv6: false
 # minute. Changing a key that requires a restart triggers a rolling update.
 config:
   bounded:
+    # `min_roster` is `all` unless you set it here, or the StatefulSet has one replica.
     skew: 2s
     retire_on_restart: true
     # Reclaim a dead pod's share after this time. A network partition that lasts longer can exceed the limit. With `never`,

@@ -34,6 +34,9 @@ spec:
               valueFrom: {secretKeyRef: {name: weir, key: identity-secret}}
             - name: WEIR_ADMIN_TOKEN
               valueFrom: {secretKeyRef: {name: weir, key: admin-token}}
+            # In bounded mode, a new cluster waits for all pods. Not in the configuration file, which older pods would reject.
+            - name: WEIR_MIN_ROSTER
+              value: all
           ports:
             - {name: http, containerPort: 8000}
             - {name: admin, containerPort: 8001}

@@ -16,6 +16,7 @@ cluster:
   dns: weir-peers:7946
   key_file: /etc/weir/secret/gossip.key
 
+# The Deployment sets `bounded.min_roster` to `all` (WEIR_MIN_ROSTER).
 bounded:
   # Maximum clock skew. NTP normally keeps it far lower.
   skew: 2s

@@ -6,6 +6,7 @@ import math
 from typing import Any
 
 import helm_python
+import yaml
 
 from conformance.report import Report
 from processes import root
@@ -54,6 +55,7 @@ LONG, LONG_NAMESPACE = "n" * 53, "n" * 63
 def check(report: Report) -> None:
     _check_identity(report)
     _check_changes(report)
+    _check_min_roster(report)
     _check_secret(report)
     _check_grace_period(report)
     _check_mode_notes(report)
@@ -87,6 +89,22 @@ def _check_changes(report: Report) -> None:
     report.equal("new pods come for what needs a restart", [of for of in FIXED if pods(of) == former], [])
     static = {"reload": {"interval": "never"}}
     report.check("pods that do not poll the file restart for any change", pods(static) != pods(static | TAKEN_UP[0]))
+
+
+def _check_min_roster(report: Report) -> None:
+    def setting(**values: object) -> tuple[list[str], object]:
+        """The values of the variable, and the value in the file."""
+        objects = chart(CHART, {"syncMode": "bounded", **values})
+        variables = [one["value"] for one in container(gateways(objects))["env"] if one["name"] == "WEIR_MIN_ROSTER"]
+        [file] = of_kind(objects, "ConfigMap")
+        config = yaml.safe_load(data(file)["weir.yaml"])
+        return variables, config["bounded"].get("min_roster")
+
+    report.equal("pods wait for all others, with a file that older images accept", setting(), (["all"], None))
+    report.equal("a configured min_roster applies", setting(config={"bounded": {"min_roster": 2}}), ([], 2))
+    extra = [{"name": "WEIR_MIN_ROSTER", "value": "3"}]
+    report.equal("so does a variable", setting(extraEnv=extra), (["3"], None))
+    report.equal("a single pod resumes its window after a restart", setting(replicas=1), ([], None))
 
 
 def _check_secret(report: Report) -> None:

@@ -7,19 +7,16 @@ import csv
 import hashlib
 import json
 import os
-import subprocess
-import tempfile
 import time
 from collections.abc import Callable
 from datetime import datetime
 from http.client import HTTPConnection, HTTPResponse
-from pathlib import Path
 
 from conformance.report import Report
 from llm_mock import CHAT, EMBEDDINGS, Call, Mock
-from processes import accepts, root, wait_until
+from processes import accepts, wait_until
 
-from .release import REPLICAS, TIMEOUT, Json, Release, new_release
+from .release import REPLICAS, TIMEOUT, Json, Release, new_release, released_chart
 
 NAMESPACE = "weir-gitops"
 GROUP = "gateway.networking.k8s.io"
@@ -52,10 +49,8 @@ def run(report: Report) -> None:
 
 
 def _check_upgrade(report: Report) -> None:
-    with new_release(f"{NAMESPACE}-old", {"replicas": 0}) as release, tempfile.TemporaryDirectory() as directory:
-        archive = subprocess.check_output(["git", "archive", f"{OLD_CHART_COMMIT}:deploy"], cwd=root())
-        subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
-        manifests = release.chart("template", directory=Path(directory, "helm", "weir"))
+    with new_release(f"{NAMESPACE}-old", {"replicas": 0}) as release, released_chart(OLD_CHART_COMMIT) as directory:
+        manifests = release.chart("template", directory=directory)
         release.kubectl("apply", "--filename=-", stdin=manifests)
         keys = release.get("secret/weir")["data"]
         _sync(release, 1)

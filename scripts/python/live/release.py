@@ -80,6 +80,15 @@ def new_release(namespace: str, values: Json) -> Iterator[Release]:
             release.kubectl("delete", "namespace", namespace, TIMEOUT)
 
 
+@contextmanager
+def released_chart(commit: str) -> Iterator[Path]:
+    """Yields a directory with the chart of `commit`."""
+    with tempfile.TemporaryDirectory() as directory:
+        archive = subprocess.check_output(["git", "archive", f"{commit}:deploy"], cwd=root())
+        subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+        yield Path(directory, "helm", "weir")
+
+
 def _create_volumes(release: Release, directory: Path) -> None:
     for index in range(REPLICAS):
         path = directory / str(index)
