@@ -4,6 +4,8 @@ node_id: a
 
 sync:
   mode: bounded
+bounded:
+  min_roster: all
 
 rules:
   # Fail closed: never exceed the limit.
