@@ -24,6 +24,11 @@ pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
         Some(RosterCommand::Forget { node: removed }) => {
             let body = serde_json::json!({ "node": removed });
             let _: ForgetView = node.call(Method::POST, "/v1/roster/forget", Some(body)).await?;
+            if removed.is_address() {
+                return print(format_args!(
+                    "the cluster no longer waits for {removed}; if it will not return, remove it from `cluster.seeds`\n"
+                ));
+            }
             print(format_args!(
                 "removed {removed} from the roster; its share is redistributed in later windows (run `weir \
                  roster` to see when)\n"

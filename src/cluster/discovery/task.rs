@@ -35,6 +35,7 @@ pub(crate) struct Discovery {
     scheduler: Scheduler,
     resolver: PeerResolver,
     dynamic_seeds: Option<DynamicSeeds>,
+    own_seeds: Vec<String>,
     contacts: ContactLog,
     senders: MessageSenders,
     /// The address that gossip listens on.
@@ -50,6 +51,8 @@ pub(crate) struct Discovery {
 #[derive(Clone, Debug)]
 pub(crate) struct DiscoveryConfig {
     seeds: Vec<String>,
+    /// The seeds that have this node's address or ID.
+    own_seeds: Vec<String>,
     dns_names: Vec<String>,
     name_servers: Vec<SocketAddr>,
     pub(crate) is_address_guessed: bool,
@@ -60,6 +63,13 @@ impl DiscoveryConfig {
     pub(crate) fn new(config: &Config, dynamic_seeds: Option<DynamicSeeds>) -> Self {
         Self {
             seeds: config.cluster.seeds.clone(),
+            own_seeds: config
+                .cluster
+                .seeds
+                .iter()
+                .filter(|seed| config.is_own_seed(seed))
+                .cloned()
+                .collect(),
             dns_names: config.cluster.dns.clone(),
             name_servers: config.dns.servers.clone(),
             is_address_guessed: false,
@@ -85,6 +95,7 @@ impl Discovery {
             scheduler,
             resolver: PeerResolver::new(&config.name_servers),
             dynamic_seeds: config.dynamic_seeds.clone(),
+            own_seeds: config.own_seeds.clone(),
             contacts: ContactLog::default(),
             senders,
             bound,
@@ -193,9 +204,28 @@ impl Discovery {
         let answers = self.contacts.answers(self.scheduler.listings(), &senders);
         let others = answers.filter(|(address, _)| !is_own(*address));
         let others = others.map(|(address, answer)| (NodeId::of_address(&address.to_string()), answer));
-        let unresolved = self.scheduler.unresolved_names();
-        let unresolved = unresolved.map(|name| (NodeId::of_address(name), ListedAnswer::Silent));
-        others.chain(unresolved).collect()
+        // If this node is listed otherwise, a name that leads only to loopback is a peer's, as in a cloned /etc/hosts.
+        let mut local = self
+            .scheduler
+            .local_addresses()
+            .iter()
+            .filter(|it| !it.ip().is_loopback());
+        let listed = self.scheduler.listed();
+        let is_listed = !self.own_seeds.is_empty() || local.any(|it| listed.contains(it));
+        let misdirected = self.scheduler.listings().filter_map(|listing| {
+            let is_loopback = listing
+                .addresses
+                .iter()
+                .all(|it| it.ip().is_loopback() && is_own(*it));
+            listing
+                .seed_name
+                .filter(|name| is_listed && is_loopback && !name.starts_with("localhost"))
+        });
+        let names = self.scheduler.unresolved_names().chain(misdirected);
+        let names = names.filter(|name| !self.own_seeds.iter().any(|own| own == name));
+        others
+            .chain(names.map(|name| (NodeId::of_address(name), ListedAnswer::Silent)))
+            .collect()
     }
 
     /// Records which addresses have answered, and publishes those of this node.
@@ -276,3 +306,45 @@ async fn next_seeds(seeds: Option<&mut DynamicSeeds>) -> Option<Vec<SocketAddr>>
 
 /// Gossip addresses from a discovery mechanism outside this crate. Each value replaces the previous one.
 pub type DynamicSeeds = watch::Receiver<Vec<SocketAddr>>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the other listed nodes of the node `id` at 10.0.0.1. Each seed is a host name with its address, if it resolves.
+    fn other_listed_nodes(id: &str, seeds: &[(&str, Option<&str>)]) -> Vec<String> {
+        let names = Vec::from_iter(seeds.iter().map(|(host, _)| format!("{host}:7946")));
+        let yaml = format!(
+            "{{node_id: {id}, cluster: {{seeds: {names:?}}}, upstreams: [{{name: app, targets: ['http://app']}}]}}"
+        );
+        let config = DiscoveryConfig::new(&Config::from_yaml("test", &yaml).unwrap(), None);
+        let address = |ip: &str| SocketAddr::new(ip.parse().unwrap(), 7946);
+        let own = address("10.0.0.1");
+        let (mut discovery, _) = Discovery::new(&config, own, own, MessageSenders::default());
+        for (index, (_, ip)) in seeds.iter().enumerate() {
+            let answer = Ok(Vec::from_iter(ip.map(address)).into());
+            let rng = &mut StdRng::seed_from_u64(0);
+            discovery
+                .scheduler
+                .handle_dns_answer(index, answer, Duration::ZERO, rng);
+        }
+        discovery.listed_nodes().keys().map(ToString::to_string).collect()
+    }
+
+    #[tokio::test]
+    async fn a_node_recognizes_its_own_name_and_no_other() {
+        let (own, loopback, peer) = (Some("10.0.0.1"), Some("127.0.1.1"), Some("10.0.0.2"));
+        for (id, first, second, expected) in [
+            ("a", own, peer, "10.0.0.2:7946"),
+            ("other", own, peer, "10.0.0.2:7946"),
+            ("other", loopback, peer, "10.0.0.2:7946"),
+            ("a", None, peer, "10.0.0.2:7946"),
+            ("a", own, None, "b:7946"),
+            ("a", loopback, loopback, "b:7946"),
+            ("other", own, loopback, "b:7946"),
+        ] {
+            let listed = other_listed_nodes(id, &[("a", first), ("b", second)]);
+            assert_eq!(listed, [expected], "{id}: {first:?}, {second:?}");
+        }
+    }
+}

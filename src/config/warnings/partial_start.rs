@@ -45,7 +45,9 @@ impl Config {
     }
 
     /// Returns whether `seed` is known to be this node without asking DNS or the host.
-    fn is_own_seed(&self, seed: &str) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_own_seed(&self, seed: &str) -> bool {
         let own = self.cluster.advertise.unwrap_or(self.cluster.gossip);
         if let Ok(address) = seed.parse::<SocketAddr>() {
             return address == own;

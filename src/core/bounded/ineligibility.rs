@@ -1,5 +1,7 @@
 //! The reasons for which a replica takes no share of a window.
 
+use std::net::SocketAddr;
+
 use thiserror::Error;
 use weir_rules::{SyncMode, UnixMillis};
 
@@ -92,9 +94,13 @@ pub enum NoShareReason {
 
 fn missing_text(member: &ReplicaId, since: &Option<UnixMillis>) -> String {
     let node = &member.node;
-    if node.is_address() {
+    if node.as_str().parse::<SocketAddr>().is_ok() {
         format!(
             "the listed node {node} has not answered; start it, or run `weir roster forget {node}` if it is not running"
+        )
+    } else if node.is_address() {
+        format!(
+            "the listed name {node} resolves to no other node; fix DNS, or forget the name if no running node has it"
         )
     } else {
         format!(

@@ -278,11 +278,16 @@ impl Node for NodeParts {
     }
 
     fn roster_warnings(&self, roster: &RosterView) -> Vec<String> {
-        super::roster::warnings(&self.config.load(), roster)
+        super::roster::warnings(
+            &self.config.load(),
+            roster,
+            self.cluster.status().discovery.addresses,
+        )
     }
 
     async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError> {
-        super::roster::forget(&self.cluster, node).await
+        let dns_names = self.config.load().cluster.dns.clone();
+        super::roster::forget(&self.cluster, &dns_names, node).await
     }
 }
 

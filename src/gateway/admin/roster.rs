@@ -20,19 +20,36 @@ pub(crate) fn roster_view(status: &EscrowStatus) -> RosterView {
     }
 }
 
-/// Returns the reasons why `config` does not guarantee the limit for `roster`.
-pub(crate) fn warnings(config: &Config, roster: &RosterView) -> Vec<String> {
-    let members = roster
-        .members
-        .iter()
-        .filter(|member| member.departed_until.is_none());
+/// Returns the reasons why `config` does not guarantee the limit for `roster`. Seeds and DNS list `listed` addresses.
+pub(crate) fn warnings(config: &Config, roster: &RosterView, listed: usize) -> Vec<String> {
+    if roster.shares.is_empty() {
+        return Vec::new();
+    }
+    let members = roster.members.iter().filter(|it| it.departed_until.is_none());
+    let live = members.clone().filter(|it| it.dead_since.is_none()).count();
+    if config.bounded.requires_all_nodes() && live > listed.max(1) {
+        return vec![format!(
+            "this node's seeds and DNS names list fewer than the {live} running members, so nodes that restart while \
+             an unlisted one is cut off can exceed the limit; list all nodes in `cluster.seeds` or `cluster.dns`"
+        )];
+    }
     let nodes = BTreeSet::from_iter(members.map(|member| &member.node_id));
-    let warning = config.partial_start_warning(nodes.len());
-    Vec::from_iter(warning.filter(|_| !roster.shares.is_empty()))
+    Vec::from_iter(config.partial_start_warning(nodes.len()))
 }
 
-/// Handles `POST /v1/roster/forget`.
-pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, AdminError> {
+/// Handles `POST /v1/roster/forget`. `dns_names` are those of `cluster.dns`.
+pub(crate) async fn forget(
+    cluster: &ClusterHandle,
+    dns_names: &[String],
+    node: NodeId,
+) -> Result<ForgetView, AdminError> {
+    if dns_names.iter().any(|name| name == node.as_str()) && cluster.status().discovery.alone_since.is_some()
+    {
+        return Err(AdminError::Conflict(format!(
+            "{node} stands for the whole cluster, and each node that forgets it would admit the whole limit; fix DNS, \
+             or run `weir mode gossip --now` on each node to give up the guarantee"
+        )));
+    }
     match cluster.forget(node).await {
         Ok(gone) => Ok(ForgetView {
             forgotten: gone.iter().map(ReplicaId::to_string).collect(),

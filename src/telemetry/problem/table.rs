@@ -309,7 +309,7 @@ impl Problem {
                 Now,
                 "no-allowance",
                 "bounded mode denies all requests under {rules}, because `bounded.min_roster: all` waits for listed nodes that have not answered: {addresses}",
-                "start them or repair the network; for a node that is not running, run `weir roster forget ADDRESS`",
+                "start them, or repair DNS or the network; for a node that is not running, run `weir roster forget ADDRESS`",
             ),
             Self::AllowanceLost { rules } => finding!(
                 Now,

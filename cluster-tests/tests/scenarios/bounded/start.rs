@@ -85,6 +85,48 @@ async fn weir_roster_warns_if_a_majority_can_start_the_cluster() {
     assert!(warnings.contains("`min_roster: all`"), "{warnings}");
 }
 
+#[tokio::test]
+async fn weir_roster_warns_if_a_running_member_is_not_listed() {
+    let mut cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
+        .config_yaml(CONFIG)
+        .start()
+        .await;
+    assert_eq!(run_weir_roster(&cluster, &[]).await.1, "");
+    cluster.add_node();
+    wait_until("the first node reports the unlisted one", DEADLINE, async || {
+        let (_, warnings) = run_weir_roster(&cluster, &[]).await;
+        warnings
+            .contains("fewer than the 4 running members")
+            .then_some(())
+            .ok_or(warnings)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_lone_node_does_not_forget_the_name_of_the_whole_cluster() {
+    let name_server = UdpSocket::bind("127.0.0.1:0").expect("a port is free");
+    let address = name_server.local_addr().expect("it is bound");
+    let config = format!("{CONFIG}cluster: {{dns: 'peers.test:7946'}}\ndns: {{servers: ['{address}']}}\n");
+    let cluster = bounded_cluster_builder(HIT_LIMIT, WINDOW)
+        .config_yaml(&config)
+        .node_count(1)
+        .start()
+        .await;
+    let args = ["roster", "forget", "peers.test:7946"];
+    let output = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &args).await;
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("fix DNS"),
+        "{output:?}"
+    );
+    assert!(
+        run_weir_roster(&cluster, &[])
+            .await
+            .0
+            .contains("the listed name peers.test:7946")
+    );
+}
+
 /// Runs `weir roster` with `args` against the first node, and returns its standard output and error.
 async fn run_weir_roster(cluster: &Cluster, args: &[&str]) -> (String, String) {
     let args = [&["roster"], args].concat();
