@@ -68,6 +68,8 @@ pub struct SrvTargets {
     /// The SRV targets that have addresses. The list is empty if no target has an address. It is also empty, with `error`
     /// unset, if the records declare the service unavailable (the target `.`).
     pub targets: Vec<SrvTarget>,
+    /// The hosts of the records for which DNS reports no address. Those with previous addresses are also in `targets`.
+    pub missing_hosts: Vec<String>,
     /// The shortest time to live of the records and their addresses.
     pub ttl: Duration,
     /// The error if the lookup of a target failed or was empty, in which case its previous addresses were retained.

@@ -67,11 +67,15 @@ pub async fn look_up_targets(
     }
     let mut all = SrvTargets {
         targets: Vec::new(),
+        missing_hosts: Vec::new(),
         ttl: remaining_ttl(&found),
         error: None,
     };
     for (target, ttl, failed) in lookups.join_all().await {
         all.ttl = all.ttl.min(ttl);
+        if failed == Some(ResolveError::NoRecords) {
+            all.missing_hosts.push(target.host.clone());
+        }
         if !matches!(all.error, Some(ResolveError::QueryFailed(_))) {
             all.error = failed.or(all.error);
         }

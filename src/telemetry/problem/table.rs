@@ -552,7 +552,7 @@ impl Problem {
                 "upstream-fails",
                 "requests from {nodes} to upstream {name} are failing: {why}",
                 "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
-                 gets a response, or after a minute without requests",
+                 gets a response, or after a minute without requests, but not while a host name is missing",
             ),
             Self::SigningKeysMissing { url, why } => finding!(
                 Now,

@@ -529,8 +529,8 @@ impl ProxyMetrics {
         self.certificate_reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
-    /// Returns the name and the failure reason of each upstream whose latest requests have all failed, or on which an
-    /// authentication service fails.
+    /// Returns the name and the failure reason of each upstream whose latest requests have all failed, that has lost a host
+    /// name, or on which an authentication service fails.
     #[must_use]
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub fn failing_upstreams(&self) -> Vec<(String, String)> {

@@ -5,7 +5,7 @@
     reason = "the name server of these tests notes when it was asked"
 )]
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -22,6 +22,9 @@ type AddressRecords = [Option<Vec<IpAddr>>; 2];
 
 /// The time of each A query, by query ID. A retransmitted query has the same ID.
 type QueryTimesById = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
+
+/// The IDs of the A queries for each name.
+type QueryIdsByName = Arc<Mutex<HashMap<Vec<u8>, HashSet<[u8; 2]>>>>;
 
 /// Starts a name server that replies with the result of `answer`, or not at all if that is `None`.
 async fn start_scripted_dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
@@ -352,7 +355,7 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
     let v4 = |address| [parse_ips(&[address]), parse_ips(&[])];
     let (failing, empty) = (|| [None, None], || [parse_ips(&[]), parse_ips(&[])]);
     let both = || Some(vec![(81, "a"), (82, "b")]);
-    let steps: [(SrvZone, &[&str]); 12] = [
+    let steps: [(SrvZone, &[&str]); 14] = [
         ((both(), [failing(), failing()]), &[]),
         ((None, [failing(), failing()]), &[]),
         (
@@ -363,7 +366,11 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
             (both(), [failing(), v4("127.0.0.3")]),
             &["127.0.0.1", "127.0.0.3"],
         ),
-        ((both(), [empty(), failing()]), &["127.0.0.1", "127.0.0.3"]),
+        ((both(), [empty(), failing()]), &["127.0.0.3"]),
+        (
+            (both(), [v4("127.0.0.1"), failing()]),
+            &["127.0.0.1", "127.0.0.3"],
+        ),
         ((None, [empty(), empty()]), &["127.0.0.1", "127.0.0.3"]),
         (
             (both(), [[None, parse_ips(&["::1"])], failing()]),
@@ -376,6 +383,7 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
             &["127.0.0.1:81", "127.0.0.1:82"],
         ),
         ((Some(vec![(0, ".")]), [empty(), empty()]), &[]),
+        ((both(), [v4("127.0.0.1"), empty()]), &["127.0.0.1"]),
         ((Some(Vec::new()), [empty(), empty()]), &["127.0.0.9"]),
     ];
     let zone = Arc::new(Mutex::new(steps[0].0.clone()));
@@ -389,6 +397,10 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
     let mut gateway = start_gateway_from_yaml(&config(9));
     for (index, (next, expected)) in steps.into_iter().enumerate() {
         *zone.lock().unwrap() = next;
+        eventually("the answer applies", async || {
+            endpoint_addresses(&gateway) == expected
+        })
+        .await;
         // Without a reload, after one that changes nothing, and after one that replaces the upstream.
         for timeout in [None, Some(9 + index), Some(10 + index)] {
             if let Some(timeout) = timeout {
@@ -408,4 +420,113 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
             );
         }
     }
+}
+
+#[tokio::test]
+async fn a_name_that_no_longer_exists_loses_its_addresses_and_is_reported_until_it_returns() {
+    let server = NamedUpstream::start("app").await;
+    let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])])));
+    let gateway = dns_gateway(&records, u8::MAX, server.upstream.address.port()).await;
+    let says = |texts: &[&str]| *records.lock().unwrap() = Some([parse_ips(texts), parse_ips(&[])]);
+    let failing = || gateway.shared.metrics().failing_upstreams();
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
+    says(&[]);
+    eventually("it is reported without any request", async || {
+        !failing().is_empty()
+    })
+    .await;
+    let reason = "the host name `app.weir-test.net` no longer exists";
+    assert_eq!(failing(), [("up".to_owned(), reason.to_owned())]);
+    eventually("the address is gone", async || {
+        endpoint_addresses(&gateway).is_empty()
+    })
+    .await;
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 503);
+    assert_eq!(server.request_count(), 1);
+    says(&["127.0.0.1"]);
+    eventually("the address is back", async || {
+        !endpoint_addresses(&gateway).is_empty()
+    })
+    .await;
+    assert_eq!(failing(), []);
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
+}
+
+/// Starts a name server that has an address for every name.
+async fn start_counting_dns_server() -> (SocketAddr, QueryIdsByName) {
+    let queries = QueryIdsByName::default();
+    let seen = Arc::clone(&queries);
+    let server = start_scripted_dns_server(move |query| {
+        if record_type(query) == A {
+            let name = query[12..question_type_offset(query)].to_ascii_lowercase();
+            seen.lock()
+                .unwrap()
+                .entry(name)
+                .or_default()
+                .insert([query[0], query[1]]);
+        }
+        Some(encode_dns_answer(
+            query,
+            &[parse_ips(&["127.0.0.1"]), parse_ips(&[])],
+            0,
+        ))
+    });
+    (server.await, queries)
+}
+
+#[tokio::test]
+async fn the_refreshes_of_names_are_spread_over_the_interval() {
+    let (dns, queries) = start_counting_dns_server().await;
+    // One name is due every 0.4 s. Without spreading, none would be due before the test times out.
+    let targets = Vec::from_iter((0..100).map(|number| format!("http://app-{number}.test")));
+    let _gateway = start_gateway_from_yaml(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 40s}}\nupstreams: [{{name: up, targets: {targets:?}}}]\n"
+    ));
+    let refreshed = || {
+        queries
+            .lock()
+            .unwrap()
+            .values()
+            .filter(|ids| ids.len() > 1)
+            .count()
+    };
+    eventually("some are refreshed", async || refreshed() >= 2).await;
+    assert!(refreshed() <= 60, "{}", refreshed());
+}
+
+#[tokio::test]
+async fn a_reload_looks_up_only_new_names_unless_it_changes_the_name_server() {
+    let (first, second) = (
+        start_counting_dns_server().await,
+        start_counting_dns_server().await,
+    );
+    let config = |dns: SocketAddr, names: usize| {
+        let targets = Vec::from_iter((0..names).map(|number| format!("http://app-{number}.test")));
+        format!(
+            "dns: {{servers: ['{dns}'], ttl_min: 1day}}\nupstreams: [{{name: up, targets: {targets:?}}}]\n"
+        )
+    };
+    let mut gateway = start_gateway_from_yaml(&config(first.0, 1));
+    for names in [1, 1, 2, 2, 3] {
+        let yaml = add_default_settings(&config(first.0, names));
+        eventually("a name is resolved", async || {
+            !endpoint_addresses(&gateway).is_empty()
+        })
+        .await;
+        gateway.reload_without_defaults(&yaml).await.unwrap();
+        eventually("all are resolved", async || {
+            endpoint_addresses(&gateway).len() == names
+        })
+        .await;
+    }
+    assert_eq!(
+        first.1.lock().unwrap().values().map(HashSet::len).sum::<usize>(),
+        3
+    );
+    let yaml = add_default_settings(&config(second.0, 3));
+    gateway.reload_without_defaults(&yaml).await.unwrap();
+    eventually("the new server is asked", async || {
+        second.1.lock().unwrap().len() == 3
+    })
+    .await;
 }

@@ -82,13 +82,16 @@ impl Upstreams {
         &self.states
     }
 
-    /// Returns the name and the failure reason of each upstream whose latest requests have all failed.
+    /// Returns the name and the failure reason of each upstream that has lost a host name, or whose latest requests have all
+    /// failed.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn failing(&self) -> impl Iterator<Item = (String, String)> {
         let now = std::time::Instant::now();
         let states = self.states.iter();
         states.filter_map(move |state| {
-            let reason = state.failure_streak.reportable_reason(now);
+            let lost = state.lost_name();
+            let reason = lost.map(|name| format!("the host name `{name}` no longer exists"));
+            let reason = reason.or_else(|| state.failure_streak.reportable_reason(now));
             reason.map(|why| (state.config.name.clone(), why))
         })
     }

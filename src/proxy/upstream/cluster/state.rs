@@ -22,7 +22,7 @@ use super::stats::{EndpointStats, UpstreamStats};
 use super::target::TargetAddressing;
 use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, TlsError};
-use crate::upstream::discovery::dns::{self, DnsAnswers};
+use crate::upstream::discovery::dns::{self, DnsState};
 
 /// The state of one upstream that all workers share.
 pub(crate) struct UpstreamState {
@@ -33,7 +33,7 @@ pub(crate) struct UpstreamState {
     pub(crate) failure_streak: FailureStreak,
     endpoints: Mutex<EndpointSet>,
     /// The last DNS answers, by target index.
-    dns_answers: Mutex<HashMap<usize, DnsAnswers>>,
+    dns_answers: Mutex<HashMap<usize, DnsState>>,
     snapshot: ArcSwap<EndpointSnapshot>,
     endpoints_generation: AtomicU64,
     endpoint_changes: watch::Sender<()>,
@@ -99,23 +99,30 @@ impl UpstreamState {
             let Some(same) = previous_names.get(&(host, self.config.targets[target].port)) else {
                 continue;
             };
-            let resolution = previous.dns_answers_for(*same);
-            if let Some(addresses) = &resolution.endpoint_addresses {
+            let resolution = previous.dns_state(*same);
+            if let Some(addresses) = &resolution.answers.endpoint_addresses {
                 self.update(|endpoints| endpoints.set_addresses(target, addresses, now));
             }
-            self.set_dns_answers(target, resolution);
+            self.set_dns_state(target, resolution);
         }
         self
     }
 
-    pub(crate) fn dns_answers_for(&self, target: usize) -> DnsAnswers {
+    pub(crate) fn dns_state(&self, target: usize) -> DnsState {
         let dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
         dns_answers.get(&target).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn set_dns_answers(&self, target: usize, resolution: DnsAnswers) {
+    pub(crate) fn set_dns_state(&self, target: usize, resolution: DnsState) {
         let mut dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
         dns_answers.insert(target, resolution);
+    }
+
+    /// Returns a host name that has lost its addresses.
+    pub(crate) fn lost_name(&self) -> Option<String> {
+        let dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost = dns_answers.values().filter_map(|dns| dns.answers.lost_name());
+        lost.min().map(str::to_owned)
     }
 
     /// Whether the configuration names files for TLS, which may change.

@@ -51,12 +51,22 @@ fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
     let servers = Rc::new(RefCell::new(servers));
     let services = upstreams.service_addresses.get().cloned();
     tokio::task::spawn_local(watch_services(upstreams.states().to_vec(), services));
+    let states = upstreams.states().iter();
+    let names =
+        states.flat_map(|state| dns::dns_targets(&state.config).map(move |(target, _)| (state, target)));
+    let names: Vec<_> = names.collect();
+    for (position, &(state, target)) in names.iter().enumerate() {
+        let phase = (position + 1) as f64 / names.len() as f64;
+        let (servers, config) = (Rc::clone(&servers), upstreams.dns.clone());
+        tokio::task::spawn_local(dns::resolve_loop(
+            servers,
+            Arc::clone(state),
+            target,
+            phase,
+            config,
+        ));
+    }
     for state in upstreams.states() {
-        for (target, name) in dns::dns_targets(&state.config) {
-            let (servers, config) = (Rc::clone(&servers), upstreams.dns.clone());
-            let task = dns::resolve_loop(servers, Arc::clone(state), target, name.to_owned(), config);
-            tokio::task::spawn_local(task);
-        }
         if state.config.health.is_some() {
             tokio::task::spawn_local(health_check::run_health_checks(Arc::clone(state)));
         }
