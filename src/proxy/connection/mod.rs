@@ -28,11 +28,12 @@ use crate::protocol::http1::Violation;
 use crate::protocol::http2::{RecentValues, reallocate_header_values};
 use crate::runtime::memory_budget::Pressure;
 use crate::state::connection_limit::ClientPermit;
+use crate::state::connection_slots::Urgency;
 use crate::state::generation::WorkerConfig;
 use crate::upstream::{PinnedConnection, TunnelStream};
 use io_state::ConnectionIo;
 use listener::WorkerListener;
-use timeouts::{ActivityTracker, TimeoutStatus, TimeoutTicks};
+use timeouts::{ActivityTracker, EvictableIdleTicks, TimeoutStatus, TimeoutTicks};
 
 /// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. Load shedding uses
 /// these estimates only to choose which connections to close, and how many. The next memory sample shows how much was actually
@@ -191,14 +192,13 @@ impl Connection {
         self.signal.get() < Signal::Evict
     }
 
-    /// Returns the ticks for which this has been an idle keep-alive connection; zero if it is in use or closing.
-    fn idle_ticks(&self) -> u32 {
+    /// Returns the ticks for which this has been an idle keep-alive connection, if it may be closed for a new client.
+    fn evictable_idle_ticks(&self, idle_min: EvictableIdleTicks, urgency: Urgency) -> Option<u32> {
         let is_unused =
             self.requests_in_flight.get() == 0 && self.uploads.is_empty() && self.allows_keep_alive();
-        let ticks = self
-            .activity
-            .keep_alive_ticks(&self.io_state, self.worker.tick_clock.now());
-        ticks.filter(|_| is_unused).unwrap_or(0)
+        let now = self.worker.tick_clock.now();
+        let ticks = self.activity.keep_alive_ticks(&self.io_state, now)?;
+        (is_unused && self.activity.is_evictable(ticks, idle_min, urgency)).then_some(ticks)
     }
 
     /// Wakes the connection's task, unless it is the task that `cx` belongs to.

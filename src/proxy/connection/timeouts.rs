@@ -9,12 +9,16 @@ use weir_config::ProxyConfig;
 use super::io_state::ConnectionIo;
 use crate::protocol::body::{CLOSING_DISCARD_TIMEOUT, LINGER_TIMEOUT, MinByteRateCheck};
 use crate::protocol::http1::Violation;
+use crate::state::connection_slots::Urgency;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
-/// The idle time after which a connection may be closed for a new client. The next request of a more active client could be on
-/// its way.
-const EVICTABLE_IDLE_TIME: Duration = Duration::from_secs(1);
+/// The idle time after which an HTTP/2 connection gets a GOAWAY as soon as a new client waits. A more active client would reconnect
+/// at once.
+const EVICTABLE_HTTP2_IDLE_TIME: Duration = Duration::from_secs(1);
+/// The idle time after which an HTTP/1 connection may be closed for an overdue client. That cannot be announced, and loses a request
+/// that is on its way. A more active client gets `Connection: close` with its next response instead.
+const EVICTABLE_HTTP1_IDLE_TIME: Duration = Duration::from_secs(5);
 /// The amount by which the HTTP/2 flood counts (control frames and unanswered streams) decrease each second.
 const FLOOD_COUNT_DECAY_PER_SECOND: u32 = 100;
 
@@ -25,8 +29,7 @@ pub(crate) struct TimeoutTicks {
     pub(crate) request_head: u32,
     /// The idle timeout between requests.
     pub(crate) idle: u32,
-    /// The idle time after which a connection may be closed for a new client.
-    pub(crate) evictable_idle: u32,
+    pub(crate) evictable_idle: EvictableIdleTicks,
     /// The interval over which the rate of a request body is measured.
     pub(crate) body: u32,
     /// The minimum number of request body bytes in each `body` interval.
@@ -49,6 +52,21 @@ pub(crate) struct TimeoutTicks {
     pub(crate) flood_decay_per_tick: u32,
 }
 
+/// The idle times after which a connection may be closed for a new client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EvictableIdleTicks {
+    http1: u32,
+    http2: u32,
+}
+
+impl EvictableIdleTicks {
+    /// The values before the first tick, whose length is not known yet.
+    pub(crate) const NEVER: Self = Self {
+        http1: u32::MAX,
+        http2: u32::MAX,
+    };
+}
+
 impl TimeoutTicks {
     /// Converts the timeouts in `config` to ticks of length `period`.
     pub(crate) fn new(config: &ProxyConfig, period: Duration) -> Self {
@@ -60,7 +78,10 @@ impl TimeoutTicks {
         Self {
             request_head: ticks(config.header_read_timeout),
             idle: ticks(config.keep_alive_timeout.max(config.header_read_timeout)),
-            evictable_idle: ticks(EVICTABLE_IDLE_TIME),
+            evictable_idle: EvictableIdleTicks {
+                http1: ticks(EVICTABLE_HTTP1_IDLE_TIME),
+                http2: ticks(EVICTABLE_HTTP2_IDLE_TIME),
+            },
             body: ticks(config.body_timeout),
             body_bytes_min: bytes_at_rate(config.body_rate_min, config.body_timeout),
             send: ticks(config.send_timeout),
@@ -189,6 +210,15 @@ impl ActivityTracker {
         (self.has_served_request.get() && !is_busy).then(|| now.wrapping_sub(self.idle_since_tick.get()))
     }
 
+    /// Whether the connection may be closed for a new client, if it has been idle for `ticks`.
+    pub(crate) fn is_evictable(&self, ticks: u32, idle_min: EvictableIdleTicks, urgency: Urgency) -> bool {
+        let is_overdue = urgency == Urgency::Overdue;
+        match self.is_http2.get() {
+            true => is_overdue || ticks > idle_min.http2,
+            false => is_overdue && ticks > idle_min.http1,
+        }
+    }
+
     /// Checks the timeouts of the connection. Must be called once at each tick.
     pub(crate) fn check_timeouts(
         &self,
@@ -304,7 +334,7 @@ mod tests {
 
     const TIMEOUTS: TimeoutTicks = TimeoutTicks {
         request_head: 3,
-        evictable_idle: 1,
+        evictable_idle: EvictableIdleTicks { http1: 5, http2: 1 },
         idle: 10,
         body: 4,
         body_bytes_min: 100,
@@ -435,6 +465,19 @@ mod tests {
         assert_eq!(
             tick_until_timeout(&activity, &io_state, 0, 0).1,
             TimeoutStatus::Expired
+        );
+    }
+
+    #[test]
+    fn a_close_without_warning_needs_a_long_idle_time_and_an_overdue_client() {
+        let activity = ActivityTracker::new(0);
+        let shortest =
+            |urgency| (0..100).find(|ticks| activity.is_evictable(*ticks, TIMEOUTS.evictable_idle, urgency));
+        assert_eq!([Urgency::Normal, Urgency::Overdue].map(shortest), [None, Some(6)]);
+        activity.set_http2();
+        assert_eq!(
+            [Urgency::Normal, Urgency::Overdue].map(shortest),
+            [Some(2), Some(0)]
         );
     }
 

@@ -21,7 +21,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::listener::WorkerListener;
 use super::overload::MemorySampler;
-use super::timeouts::TimeoutTicks;
+use super::timeouts::{EvictableIdleTicks, TimeoutTicks};
 use super::{Connection, Signal};
 use crate::protocol::headers::correlation_id::CorrelationIdGenerator;
 use crate::protocol::headers::date::DateCache;
@@ -47,8 +47,7 @@ pub(crate) struct Worker {
     client_connection_limit: Option<Arc<ClientConnectionLimit>>,
     connections: RefCell<HashMap<u64, Rc<Connection>>>,
     next_connection_id: Cell<u64>,
-    /// The idle time in ticks after which a connection may be closed for a new client.
-    evictable_idle_ticks: Cell<u32>,
+    evictable_idle_ticks: Cell<EvictableIdleTicks>,
     is_draining: Cell<bool>,
     drained_notify: Notify,
     accept_notify: Notify,
@@ -77,7 +76,7 @@ impl Worker {
             index,
             connections: RefCell::default(),
             next_connection_id: Cell::new(0),
-            evictable_idle_ticks: Cell::new(u32::MAX),
+            evictable_idle_ticks: Cell::new(EvictableIdleTicks::NEVER),
             is_draining: Cell::new(false),
             drained_notify: Notify::new(),
             accept_notify: Notify::new(),
@@ -100,15 +99,16 @@ impl Worker {
 
     /// Closes as many idle keep-alive connections as new clients need, the longest idle first. Returns whether any are left.
     pub(crate) fn evict_idle_connections(&self) -> bool {
-        let mut idle = self.connections();
-        idle.retain(|connection| connection.idle_ticks() > self.evictable_idle_ticks.get());
+        let (idle_min, urgency) = (self.evictable_idle_ticks.get(), self.connection_slots.urgency());
+        let with_ticks = |it: Rc<Connection>| Some((it.evictable_idle_ticks(idle_min, urgency)?, it));
+        let mut idle: Vec<_> = self.connections().into_iter().filter_map(with_ticks).collect();
         let count = self.connection_slots.take_demand(idle.len());
         if (1..idle.len()).contains(&count) {
-            idle.select_nth_unstable_by_key(count, |connection| Reverse(connection.idle_ticks()));
+            idle.select_nth_unstable_by_key(count, |(ticks, _)| Reverse(*ticks));
         }
         idle.iter()
             .take(count)
-            .for_each(|connection| connection.signal(Signal::Evict));
+            .for_each(|(_, connection)| connection.signal(Signal::Evict));
         count < idle.len()
     }
 

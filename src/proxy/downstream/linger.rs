@@ -29,10 +29,16 @@ pub(crate) async fn linger(connection: &Connection, mut io: PrefixedStream) -> i
 
 /// Keeps a connection open after its last write, until the client closes it or has acknowledged everything and gone quiet.
 /// A WINDOW_UPDATE or a pipelined request that reaches a closed socket resets the connection and destroys the rest of the response.
-pub(crate) async fn wait_for_response_delivery(connection: &Connection, mut io: PrefixedStream) {
+///
+/// `undelivered_bytes` returns the unacknowledged output that is worth waiting for.
+pub(crate) async fn wait_for_response_delivery(
+    connection: &Connection,
+    mut io: PrefixedStream,
+    undelivered_bytes: fn(&PrefixedStream) -> u64,
+) {
     let io_state = connection.io_state();
     loop {
-        let (reads, unacked) = (io_state.read_count(), io.unacked_bytes());
+        let (reads, unacked) = (io_state.read_count(), undelivered_bytes(&io));
         if unacked > 0 {
             // The worker's timer applies `send_timeout`.
             io_state.set_write_blocked(unacked);

@@ -13,7 +13,7 @@ use super::handshake::{EstablishedStream, establish_stream};
 use super::http1::Http1Connection;
 use super::http2::{Http2Connection, Shutdown};
 use super::linger::wait_for_response_delivery;
-use super::preface::read_preface;
+use super::preface::{PrefixedStream, read_preface};
 use super::tls_passthrough::relay;
 use crate::connection::worker::ConnectionGuard;
 use crate::connection::{Connection, Signal};
@@ -116,10 +116,15 @@ async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
             _ => Poll::Pending,
         }
     });
-    if ended.await == Shutdown::Graceful
+    let ended = ended.await;
+    let undelivered_bytes: fn(&PrefixedStream) -> u64 = match http.are_responses_delivered() {
+        true => |_| 0,
+        false => PrefixedStream::unacked_bytes,
+    };
+    if ended == Shutdown::Graceful
         && let Some(io) = http.into_transport()
     {
-        boxed(wait_for_response_delivery(connection, io)).await;
+        boxed(wait_for_response_delivery(connection, io, undelivered_bytes)).await;
         // A shutdown waits for the bodies that were received but not yet forwarded.
         connection.uploads().wait_idle().await;
     }

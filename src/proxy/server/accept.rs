@@ -9,13 +9,17 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::task::unconstrained;
+use tokio::time::Instant;
 use weir_io::sockets::{FD_EXHAUSTION_PAUSE, is_connection_error};
 
 use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
 use crate::downstream::serve::serve;
+use crate::state::connection_slots::Urgency;
 
 /// How often a waiting client asks for room again. A connection that was chosen for it may have received a request instead.
+/// The demand becomes overdue when clients have waited for this long without a break.
 const DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// The time until a worker without idle connections looks for them again.
 const EVICTION_PAUSE: Duration = Duration::from_millis(250);
@@ -28,6 +32,7 @@ pub(crate) struct ListenerSocket {
 
 /// Runs the accept loop once `open` becomes true or its sender is dropped. At the connection limit it stops accepting, and new
 /// clients wait in the kernel's backlog.
+#[expect(clippy::disallowed_methods, reason = "reads the real clock")]
 pub(crate) async fn run_accept_loop(
     worker: Rc<Worker>,
     listener: Rc<ListenerSocket>,
@@ -35,13 +40,23 @@ pub(crate) async fn run_accept_loop(
 ) {
     let _ = open.wait_for(|is_open| *is_open).await;
     let mut is_exhausted = false;
+    let mut waiting_since = None;
     loop {
-        match listener.socket.accept().await {
+        // Without `unconstrained`, the end of this task's turn would look like an empty backlog.
+        let queued = waiting_since.and_then(|_| unconstrained(listener.socket.accept()).now_or_never());
+        let accepted = match queued {
+            Some(accepted) => accepted,
+            None => {
+                waiting_since = None;
+                listener.socket.accept().await
+            }
+        };
+        match accepted {
             Ok((stream, peer)) => {
                 is_exhausted = false;
                 let permit = match worker.connection_slots().try_acquire() {
                     Some(permit) => permit,
-                    None => wait_for_slot(&worker).await,
+                    None => wait_for_slot(&worker, *waiting_since.get_or_insert_with(Instant::now)).await,
                 };
                 spawn_connection(&worker, stream, &listener, peer, permit);
             }
@@ -57,7 +72,8 @@ pub(crate) async fn run_accept_loop(
     }
 }
 
-async fn wait_for_slot(worker: &Worker) -> OwnedSemaphorePermit {
+/// Waits for a slot. The listener's backlog has not been empty since `waiting_since`.
+async fn wait_for_slot(worker: &Worker, waiting_since: Instant) -> OwnedSemaphorePermit {
     let slots = worker.connection_slots();
     let mut acquiring = pin!(slots.acquire());
     // Join the queue before asking for room, or another worker's new client may take the slot that is freed.
@@ -66,7 +82,10 @@ async fn wait_for_slot(worker: &Worker) -> OwnedSemaphorePermit {
     }
     loop {
         worker.metrics_shard().connection_limit_waits.add(1);
-        let _demand = slots.demand_room();
+        let _demand = slots.demand_room(match waiting_since.elapsed() < DEMAND_INTERVAL {
+            true => Urgency::Normal,
+            false => Urgency::Overdue,
+        });
         if let Ok(permit) = tokio::time::timeout(DEMAND_INTERVAL, acquiring.as_mut()).await {
             return permit;
         }

@@ -1,6 +1,8 @@
 //! The node's limit on client connections, and the demand for room when it is reached.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -11,23 +13,38 @@ const BATCH_DIVISOR: usize = 100;
 pub(crate) struct ConnectionSlots {
     permits: Arc<Semaphore>,
     batch_size: usize,
+    /// Changes only under the lock of `demand`. Responses read it without that lock.
+    waiting_clients: AtomicUsize,
     demand: watch::Sender<Demand>,
 }
 
 #[derive(Default)]
 struct Demand {
-    waiting_clients: usize,
+    overdue_clients: usize,
     connections_to_close: usize,
 }
 
 /// Asks the workers to close idle connections. Dropping it withdraws what they have not done yet.
-pub(crate) struct DemandGuard<'a>(&'a ConnectionSlots);
+pub(crate) struct DemandGuard<'a> {
+    slots: &'a ConnectionSlots,
+    urgency: Urgency,
+}
+
+/// How much the clients that have a slot may be disturbed to make room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// The next HTTP/1 responses and idle HTTP/2 connections may still free enough slots.
+    Normal,
+    /// They have not freed enough.
+    Overdue,
+}
 
 impl ConnectionSlots {
     pub(crate) fn new(connections_max: usize) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
             batch_size: connections_max.div_ceil(BATCH_DIVISOR),
+            waiting_clients: AtomicUsize::new(0),
             demand: watch::Sender::default(),
         }
     }
@@ -42,12 +59,25 @@ impl ConnectionSlots {
     }
 
     /// Asks for room for one more client. Clients that wait together share a batch.
-    pub(crate) fn demand_room(&self) -> DemandGuard<'_> {
+    pub(crate) fn demand_room(&self, urgency: Urgency) -> DemandGuard<'_> {
         self.demand.send_modify(|demand| {
-            demand.waiting_clients += 1;
+            self.waiting_clients.fetch_add(1, Relaxed);
+            demand.overdue_clients += usize::from(urgency == Urgency::Overdue);
             demand.connections_to_close = self.batch_size.max(demand.connections_to_close + 1);
         });
-        DemandGuard(self)
+        DemandGuard { slots: self, urgency }
+    }
+
+    pub(crate) fn has_waiting_clients(&self) -> bool {
+        self.waiting_clients.load(Relaxed) > 0
+    }
+
+    /// Returns the highest urgency of the waiting clients.
+    pub(crate) fn urgency(&self) -> Urgency {
+        match self.demand.borrow().overdue_clients {
+            0 => Urgency::Normal,
+            _ => Urgency::Overdue,
+        }
     }
 
     /// Waits until connections should be closed.
@@ -73,11 +103,11 @@ impl ConnectionSlots {
 
 impl Drop for DemandGuard<'_> {
     fn drop(&mut self) {
-        self.0.demand.send_if_modified(|demand| {
-            demand.waiting_clients -= 1;
-            let needed = match demand.waiting_clients {
+        self.slots.demand.send_if_modified(|demand| {
+            demand.overdue_clients -= usize::from(self.urgency == Urgency::Overdue);
+            let needed = match self.slots.waiting_clients.fetch_sub(1, Relaxed) - 1 {
                 0 => 0,
-                clients => clients.max(self.0.batch_size),
+                clients => clients.max(self.slots.batch_size),
             };
             demand.connections_to_close = demand.connections_to_close.min(needed);
             false
@@ -92,9 +122,9 @@ mod tests {
     #[test]
     fn workers_together_close_one_batch_and_none_once_the_client_has_a_slot() {
         let slots = ConnectionSlots::new(1000);
-        let waiting = slots.demand_room();
+        let waiting = slots.demand_room(Urgency::Normal);
         assert_eq!([4, 0, 50, 50].map(|idle| slots.take_demand(idle)), [4, 0, 6, 0]);
-        drop((waiting, slots.demand_room()));
+        drop((waiting, slots.demand_room(Urgency::Normal)));
         assert_eq!(slots.take_demand(50), 0);
     }
 }

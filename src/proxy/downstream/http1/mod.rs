@@ -158,7 +158,12 @@ impl Http1Connection {
             && stream.unacked_bytes() > TCP_INITIAL_WINDOW_BYTES;
         stream.shutdown().await?;
         if is_undelivered {
-            boxed(wait_for_response_delivery(&self.connection, stream)).await;
+            boxed(wait_for_response_delivery(
+                &self.connection,
+                stream,
+                PrefixedStream::unacked_bytes,
+            ))
+            .await;
         }
         Ok(())
     }

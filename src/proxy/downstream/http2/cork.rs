@@ -46,6 +46,12 @@ impl<T: AsyncWrite + Unpin> CorkedIo<T> {
         Rc::into_inner(self.0).map(|state| state.into_inner().io)
     }
 
+    /// Returns whether no output is buffered, and the stream satisfies `predicate`.
+    pub(crate) fn is_flushed_and(&self, predicate: impl FnOnce(&T) -> bool) -> bool {
+        let state = self.0.borrow();
+        state.buffer.is_empty() && predicate(&state.io)
+    }
+
     /// Sends all buffered output.
     pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.0.borrow_mut();

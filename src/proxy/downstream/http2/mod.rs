@@ -78,6 +78,9 @@ pub(crate) struct Http2Connection {
     upload_window: UploadWindow,
     /// While draining, the deadline after which a connection without open streams is closed.
     drain_timer: Option<Pin<Box<Sleep>>>,
+    /// Whether the client's TCP is known to have acknowledged every response. It is checked before a PING or a GOAWAY, which a
+    /// client that has vanished never acknowledges.
+    are_responses_delivered: bool,
 }
 
 enum State {
@@ -110,6 +113,7 @@ impl Http2Connection {
             request_bodies: inflows,
             upload_window: window,
             drain_timer: None,
+            are_responses_delivered: false,
         }
     }
 
@@ -118,8 +122,14 @@ impl Http2Connection {
     pub(crate) fn drain(&mut self) {
         self.drain_timer = Some(Box::pin(sleep(GOAWAY_GRACE)));
         if let State::Open(http, _) = &mut self.state {
+            self.are_responses_delivered |= is_all_delivered(http, &self.cork);
             http.graceful_shutdown();
         }
+    }
+
+    /// Whether any output that the client has not acknowledged consists only of control frames.
+    pub(crate) fn are_responses_delivered(&self) -> bool {
+        self.are_responses_delivered
     }
 
     /// Releases the state of h2, and returns the transport.
@@ -127,6 +137,11 @@ impl Http2Connection {
         drop(self.state);
         self.cork.into_inner()
     }
+}
+
+/// Returns whether no stream is open, and the client's TCP has acknowledged all output.
+fn is_all_delivered(http: &h2::server::Connection<Io, Bytes>, cork: &CorkedIo<PrefixedStream>) -> bool {
+    !http.has_streams() && cork.is_flushed_and(|io| io.unacked_bytes() == 0)
 }
 
 /// Returns the header list size limit to configure in h2, which is twice Weir's own limit.
@@ -179,6 +194,7 @@ impl Http2Connection {
                 }
                 State::Open(http, keep_alive) => match http.poll_accept(cx) {
                     Poll::Ready(Some(Ok((request, respond)))) => {
+                        self.are_responses_delivered = false;
                         stream::spawn_stream_task(&self.connection, &self.request_bodies, request, respond);
                     }
                     // h2 has sent the reason, if it could.
@@ -205,6 +221,9 @@ impl Http2Connection {
                             continue;
                         }
                         let keep_alive = keep_alive.as_mut();
+                        if keep_alive.as_ref().is_some_and(|it| it.timer.is_elapsed()) {
+                            self.are_responses_delivered |= is_all_delivered(http, &self.cork);
+                        }
                         let lost = keep_alive
                             .map(|keep_alive| keep_alive.poll_timeout(self.connection.io_state(), cx));
                         return lost.unwrap_or(Poll::Pending).map(|()| Shutdown::Abrupt);

@@ -28,6 +28,7 @@ use crate::protocol::http1::buffer::spare::take_header_buffer;
 use crate::route::RouteState;
 use crate::route::policy::cors::{Cors, expose_headers};
 use crate::upstream::UpstreamResponse;
+use crate::upstream::requests_connection_auth;
 
 impl ClientResponse {
     /// Builds the client's response from `reply`. The request counts as in flight until the body is dropped.
@@ -131,7 +132,11 @@ impl ClientResponse {
             response.extensions_mut().insert(capitals.unwrap_or_default());
         }
         let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        if is_last || (!is_upgrade && context.connection.worker().is_discouraging_reuse()) {
+        let worker = context.connection.worker();
+        // The next step of an NTLM handshake needs the same connection.
+        let frees_slot =
+            worker.connection_slots().has_waiting_clients() && !requests_connection_auth(response.headers());
+        if is_last || (!is_upgrade && (frees_slot || worker.is_discouraging_reuse())) {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);
         }

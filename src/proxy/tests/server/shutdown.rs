@@ -202,12 +202,16 @@ async fn the_connection_cap_holds_further_clients_back_until_one_leaves() {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         first.read_message().await;
+        // A request in progress keeps its slot.
+        first
+            .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n")
+            .await;
         let mut second = gateway.connect().await;
         second.send(GET).await;
-        for _ in 0..10 {
-            first.send(GET).await;
-            first.read_message().await;
-        }
+        eventually("the second client waits", async || {
+            gateway.shared.metrics().connection_limit_waits() >= 2
+        })
+        .await;
         assert_eq!(gateway.metrics().accepted, 1);
         drop(first);
         assert_eq!(second.read_message().await.status(), 200);

@@ -1,5 +1,7 @@
 //! At `proxy.connections_max`, idle connections make room for new clients, and all others stay.
 
+use futures_util::future::join_all;
+
 use super::*;
 
 async fn connect_idle_clients(gateway: &Gateway, count: usize) -> Vec<RawConnection> {
@@ -11,7 +13,7 @@ async fn connect_idle_clients(gateway: &Gateway, count: usize) -> Vec<RawConnect
 #[tokio::test]
 async fn a_new_client_replaces_an_idle_connection_of_any_worker() {
     let upstream = MockUpstream::spawn_echo().await;
-    for workers in WORKER_COUNTS {
+    join_all(WORKER_COUNTS.map(async |workers| {
         let gateway = start_gateway_with_workers(workers, &upstream, "  connections_max: 20\n", "");
         with_timeout(async {
             let mut idle = connect_idle_clients(&gateway, 20).await;
@@ -26,7 +28,8 @@ async fn a_new_client_replaces_an_idle_connection_of_any_worker() {
             assert!((1..=demands).contains(&closed), "{closed} for {demands}");
         })
         .await;
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]
@@ -71,8 +74,9 @@ async fn requests_that_have_begun_are_served_while_a_new_client_waits() {
         clients.push(gateway.connect().await);
         eventually("the node is full", async || gateway.metrics().accepted == 4).await;
         clients.extend(send_from_new_clients(&gateway, 1, GET).await);
+        // One demand is made each second, so the last ones find the connections idle for long enough.
         eventually("the new client keeps waiting", async || {
-            gateway.shared.metrics().connection_limit_waits() >= 4
+            gateway.shared.metrics().connection_limit_waits() >= 8
         })
         .await;
         assert_eq!(gateway.metrics().accepted, 4);
@@ -80,6 +84,113 @@ async fn requests_that_have_begun_are_served_while_a_new_client_waits() {
             client.send(rest).await;
         }
         expect_ok_responses(&mut clients).await;
+    })
+    .await;
+}
+
+/// Connects a client, and returns it once it waits for a slot.
+async fn connect_waiting_client(gateway: &Gateway) -> Vec<RawConnection> {
+    let client = send_from_new_clients(gateway, 1, GET).await;
+    let slots = gateway.shared.connection_slots();
+    eventually("the client waits", async || slots.has_waiting_clients()).await;
+    client
+}
+
+#[tokio::test]
+async fn responses_announce_a_close_only_while_a_client_waits() {
+    let upstream = MockUpstream::spawn_echo().await;
+    for workers in WORKER_COUNTS {
+        let gateway = start_gateway_with_workers(workers, &upstream, "  connections_max: 1\n", "");
+        with_timeout(async {
+            let mut regular = gateway.connect().await;
+            regular.send(GET).await;
+            assert_eq!(regular.read_message().await.header("connection"), None);
+            // A request that has begun is safe from a close without warning, however slow the test is.
+            regular
+                .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n")
+                .await;
+            let mut new = connect_waiting_client(&gateway).await;
+            regular.send("x").await;
+            let response = regular.read_message().await;
+            assert_eq!(response.status(), 200);
+            assert_eq!(response.header("connection").as_deref(), Some("close"));
+            assert!(regular.is_at_eof().await);
+            assert_eq!(new[0].read_message().await.header("connection"), None);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn an_ntlm_handshake_keeps_its_connection_while_a_client_waits() {
+    const CHALLENGE: &str = "HTTP/1.1 401 No\r\nWWW-Authenticate: NTLM abc\r\nContent-Length: 0\r\n\r\n";
+    let upstream = MockUpstream::spawn(|mut peer, _| async move {
+        for response in [CHALLENGE, OK] {
+            if peer.read_head().await.is_some() {
+                peer.send(response).await;
+            }
+        }
+    })
+    .await;
+    let gateway = start_gateway(&upstream, "  connections_max: 1\n", "");
+    with_timeout(async {
+        let mut client = gateway.connect().await;
+        let _new = connect_waiting_client(&gateway).await;
+        for expected in [(401, None), (200, Some("close"))] {
+            client.send(GET).await;
+            let response = client.read_message().await;
+            assert_eq!(
+                (response.status(), response.header("connection").as_deref()),
+                expected
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_http2_client_that_is_never_idle_for_long_makes_room_and_loses_no_request() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&upstream, "  connections_max: 1\n", "");
+    with_timeout(async {
+        let mut busy = connect_raw_http2_client(&gateway, 65_535).await;
+        let mut new = connect_waiting_client(&gateway).await;
+        let (mut stream, mut is_warned) = (1, false);
+        while !is_warned {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            busy.write(&request_headers_frame("GET", stream, "/")).await;
+            loop {
+                match busy.read_frame().await.expect("a response").kind {
+                    HEADERS => break,
+                    kind => is_warned |= kind == GOAWAY,
+                }
+            }
+            stream += 2;
+        }
+        drop(busy);
+        expect_ok_responses(&mut new).await;
+    })
+    .await;
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_vanished_http2_client_makes_room() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&upstream, "  connections_max: 1\n  send_timeout: 5m\n", "");
+    with_timeout(async {
+        let mut idle = connect_raw_http2_client(&gateway, 65_535).await;
+        idle.write(&request_headers_frame("GET", 1, "/")).await;
+        while idle.expect_frame(DATA, 1).await.flags & END_STREAM == 0 {}
+        // This frame has no reply, and carries the TCP acknowledgment of the response.
+        idle.write(&encode_frame(WINDOW_UPDATE, 0, 0, &1_u32.to_be_bytes()))
+            .await;
+        // The program `ret #0` drops every packet.
+        let drop_all = [socket2::SockFilter::new(6, 0, 0, 0)];
+        socket2::SockRef::from(&idle.stream)
+            .attach_filter(&drop_all)
+            .unwrap();
+        expect_ok_responses(&mut send_from_new_clients(&gateway, 1, GET).await).await;
     })
     .await;
 }
