@@ -14,7 +14,7 @@ use crate::state::jwks::JwksRefresher;
 use crate::state::listeners::{BoundListener, ListenerSet};
 use crate::state::shared::ProxyShared;
 use crate::transport::tls::{TlsListeners, TlsWatcher};
-use crate::upstream::MaintenanceThread;
+use crate::upstream::MaintenanceTasks;
 
 /// A running proxy. Dropping it without [`Proxy::stop`] aborts the requests in flight.
 pub struct Proxy {
@@ -47,7 +47,7 @@ impl Proxy {
             shared: Arc::clone(shared).into(),
             listeners,
             tls_watcher: Arc::new(TlsWatcher::start(certificates, None, shared.metrics())?),
-            _upstream_tasks: MaintenanceThread::start(&shared.upstreams, shared.metrics())?,
+            upstream_tasks: MaintenanceTasks::start(&shared.upstreams, None, shared.metrics())?,
             _jwks_refresher: JwksRefresher::start(
                 shared.consumers.published(),
                 &config.dns,

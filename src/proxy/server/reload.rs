@@ -20,7 +20,7 @@ use crate::state::listeners::{BindError, BoundListener};
 use crate::state::shared::{LookupTables, ProxyShared};
 use crate::telemetry::access_log::AccessLog;
 use crate::transport::tls::{TlsError, TlsListeners, TlsWatcher};
-use crate::upstream::{MaintenanceThread, Upstreams};
+use crate::upstream::{MaintenanceTasks, Upstreams};
 
 /// The longest time that a reload waits for new host names to resolve. Requests to an upstream that is still unresolved wait
 /// individually.
@@ -76,7 +76,7 @@ pub struct NextGeneration {
     config: Arc<Config>,
     tables: LookupTables,
     upstreams: Arc<Upstreams>,
-    upstream_tasks: Option<MaintenanceThread>,
+    upstream_tasks: Option<MaintenanceTasks>,
     jwks_refresher: Option<JwksRefresher>,
     access_log: Option<Arc<AccessLog>>,
     listeners: Vec<Arc<BoundListener>>,
@@ -154,13 +154,11 @@ impl Reloader {
             return Err(ReloadError::Live(conflict));
         }
         let workers = config.proxy.workers;
-        let previous_upstreams = &shared.upstreams;
-        let upstreams = previous_upstreams.reconfigured(&config, workers);
-        upstreams.load_tls()?;
-        let upstreams = Arc::new(upstreams);
+        let upstreams = Arc::new(shared.upstreams.reconfigured(&config, workers)?);
         let access_log = open_access_log(shared, &config)?;
         let upstream_tasks =
-            MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
+            MaintenanceTasks::start(&upstreams, previous.upstream_tasks.as_ref(), shared.metrics())
+                .map_err(ReloadError::Thread)?;
         let mut tables = LookupTables::new(&config);
         let published = tables.inherit_jwks(shared);
         let issuers = JwksRefresher::start(published, &config.dns, shared.jwks_signals())
@@ -214,6 +212,7 @@ impl NextGeneration {
     pub fn publish(self) {
         let previous = self.active.current();
         let shared = &previous.shared;
+        self.upstreams.activate();
         let shared = shared.next_generation(self.config, self.tables, self.upstreams, self.access_log);
         shared.register_upstream_metrics();
         if let Some(log) = &shared.access_log {
@@ -224,7 +223,7 @@ impl NextGeneration {
             shared: shared.into(),
             listeners: self.listeners,
             tls_watcher: self.tls_watcher,
-            _upstream_tasks: self.upstream_tasks,
+            upstream_tasks: self.upstream_tasks,
             _jwks_refresher: self.jwks_refresher,
         });
     }

@@ -19,7 +19,7 @@ use super::listeners::{BoundListener, ListenerSet};
 use super::shared::ProxyShared;
 use crate::runtime::ticks::TickClock;
 use crate::transport::tls::{TlsTerminator, TlsWatcher};
-use crate::upstream::{MaintenanceThread, WorkerUpstream};
+use crate::upstream::{MaintenanceTasks, UpstreamState, WorkerUpstream};
 
 /// The settings for new connections to one listener.
 pub(crate) struct ListenerOptions {
@@ -60,7 +60,7 @@ pub(crate) struct ConfigGeneration {
     /// The TLS state of the listeners, whose files are watched for changes.
     pub(crate) tls_watcher: Arc<TlsWatcher>,
     /// Keeps the background tasks of the upstreams running.
-    pub(crate) _upstream_tasks: Option<MaintenanceThread>,
+    pub(crate) upstream_tasks: Option<MaintenanceTasks>,
     /// Keeps the JWKS of token issuers up to date.
     pub(crate) _jwks_refresher: Option<JwksRefresher>,
 }
@@ -142,8 +142,8 @@ pub(crate) struct WorkerConfig {
 }
 
 impl WorkerConfig {
-    /// Builds the view of worker `index` from the active configuration. Reuses the `known` upstreams that the configuration
-    /// retains, with their connections.
+    /// Builds the view of worker `index` from the active configuration. The `known` upstreams pass their connections on, or
+    /// close them.
     pub(crate) fn new(
         active: &ActiveConfig,
         index: usize,
@@ -154,15 +154,18 @@ impl WorkerConfig {
         let generation = active.generation();
         let current = active.current();
         let shared = current.shared.clone();
-        let known: HashMap<_, _> = known.iter().map(|it| (Arc::as_ptr(it.state()), it)).collect();
-        let upstreams = shared.upstreams.states().iter().map(|state| {
-            let kept = known.get(&Arc::as_ptr(state)).copied();
-            let new = || Rc::new(WorkerUpstream::new(state, index, ticks));
-            kept.cloned().unwrap_or_else(new)
-        });
+        let identity = |state: &UpstreamState| Arc::as_ptr(&state.persistent);
+        let mut known: HashMap<_, _> = known.iter().map(|it| (identity(it.state()), it)).collect();
+        let upstream = |state: &Arc<UpstreamState>| match known.remove(&identity(state)) {
+            Some(known) if Arc::ptr_eq(known.state(), state) => Rc::clone(known),
+            Some(known) => Rc::new(known.hand_over_to(state)),
+            None => Rc::new(WorkerUpstream::new(state, index, ticks)),
+        };
+        let upstreams = shared.upstreams.states().iter().map(upstream).collect();
+        known.into_values().for_each(|removed| removed.retire());
         let options = ListenerOptions::from_config(shared.config(), &current.tls_watcher);
         Self {
-            upstreams: upstreams.collect(),
+            upstreams,
             listeners: current.listeners.clone(),
             listener_options: options.into_iter().map(Rc::new).collect(),
             generation,

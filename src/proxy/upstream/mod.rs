@@ -30,7 +30,7 @@ pub(crate) use error::{TransportError, UpstreamError};
 pub(crate) use load_balancer::algorithms::RoundRobin;
 pub(crate) use load_balancer::hash_key::{HashInput, cookie};
 pub(crate) use load_balancer::worker::WorkerUpstream;
-pub(crate) use maintenance::thread::MaintenanceThread;
+pub(crate) use maintenance::thread::MaintenanceTasks;
 pub(crate) use pool::lease::Lease;
 pub(crate) use pool::pinned::{PinnedConnection, requests_connection_auth};
 pub(crate) use request::attempt::UpstreamResponse;

@@ -45,7 +45,7 @@ fn start_gateway(yaml: &str) -> Gateway {
 }
 
 impl Gateway {
-    async fn reload(&mut self, yaml: &str) -> Result<(), ReloadError> {
+    pub(crate) async fn reload(&mut self, yaml: &str) -> Result<(), ReloadError> {
         self.reload_without_defaults(&add_default_settings(yaml)).await
     }
 

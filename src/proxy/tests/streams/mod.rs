@@ -55,8 +55,12 @@ fn start_gateway_with_workers(workers: usize, upstream: &MockUpstream, proxy: &s
 }
 
 fn start_workers(workers: usize, yaml: &str) -> Gateway {
-    let yaml = add_default_settings(yaml).replacen("workers: 1", &format!("workers: {workers}"), 1);
+    let yaml = with_workers(workers, yaml);
     Gateway::start_from_yaml(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+}
+
+fn with_workers(workers: usize, yaml: &str) -> String {
+    add_default_settings(yaml).replacen("workers: 1", &format!("workers: {workers}"), 1)
 }
 
 /// Sends `request` on each of `count` new connections, which the kernel spreads over the workers.

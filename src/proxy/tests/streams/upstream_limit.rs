@@ -249,3 +249,71 @@ async fn http2_connections_of_other_workers_starve_no_request() {
         assert!(workers > 1 || upstream.connection_count() == 3);
     }
 }
+
+#[tokio::test]
+async fn requests_from_before_a_reload_count_toward_the_new_limit() {
+    for workers in WORKER_COUNTS {
+        let upstream = GatedUpstream::spawn(OK).await;
+        let config = |limit: usize, timeout: usize| {
+            let settings =
+                format!("connections_max: {limit}, response_timeout: {timeout}m, pending_timeout: 1m");
+            format!(
+                "upstreams: [{{name: up, targets: ['http://{}'], {settings}}}]\n",
+                upstream.mock.address
+            )
+        };
+        let mut gateway = start_workers(workers, &config(4, 1));
+        let mut clients = Vec::new();
+        for (round, (limit, connections)) in [(4, 4), (4, 4), (6, 6), (2, 6)].into_iter().enumerate() {
+            let yaml = with_workers(workers, &config(limit, round + 1));
+            gateway.reload_without_defaults(&yaml).await.unwrap();
+            clients.extend(send_from_new_clients(&gateway, 5, GET).await);
+            eventually("all are in flight", async || {
+                gateway.metrics().in_flight == clients.len() as u64
+            })
+            .await;
+            upstream.wait_for_requests(connections).await;
+        }
+        // Of the six requests in progress, four exceed the limit. Only the other two make room.
+        upstream.gate.add_permits(6);
+        eventually("six have ended", async || gateway.metrics().in_flight == 14).await;
+        upstream.wait_for_requests(6 + 2).await;
+        assert_eq!(upstream.mock.connection_count(), 6 + 2);
+        upstream.gate.add_permits(14);
+        with_timeout(expect_ok_responses(&mut clients)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_refused_reload_does_not_change_the_limit() {
+    let upstream = GatedUpstream::spawn(OK).await;
+    let mut gateway = start_gateway(&upstream.mock, "", "connections_max: 3");
+    let address = upstream.mock.address;
+    let yaml = format!("upstreams: [{{name: up, targets: ['http://{address}'], connections_max: 1}}]\n");
+    let yaml = add_default_settings(&yaml).replacen("127.0.0.1:0", &address.to_string(), 1);
+    let refused = gateway.reload_without_defaults(&yaml).await;
+    assert!(
+        matches!(refused, Err(crate::ReloadError::Listen { .. })),
+        "{refused:?}"
+    );
+    let _clients = send_from_new_clients(&gateway, 3, GET).await;
+    upstream.wait_for_requests(3).await;
+}
+
+#[tokio::test]
+async fn an_http2_connection_outlives_an_edit_of_its_upstream() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let server = start_gateway(&upstream, "", "");
+    let config = |timeout: usize| {
+        let target = format!("http://{}", server.address());
+        format!(
+            "upstreams: [{{name: up, targets: ['{target}'], protocol: h2, response_timeout: {timeout}m}}]\n"
+        )
+    };
+    let mut gateway = start_workers(1, &config(1));
+    for timeout in 2..5 {
+        assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
+        gateway.reload(&config(timeout)).await.unwrap();
+    }
+    assert_eq!(server.metrics().accepted, 1);
+}

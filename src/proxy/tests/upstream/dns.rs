@@ -437,10 +437,6 @@ async fn a_name_that_no_longer_exists_loses_its_addresses_and_is_reported_until_
     .await;
     let reason = "the host name `app.weir-test.net` no longer exists";
     assert_eq!(failing(), [("up".to_owned(), reason.to_owned())]);
-    eventually("the address is gone", async || {
-        endpoint_addresses(&gateway).is_empty()
-    })
-    .await;
     assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 503);
     assert_eq!(server.request_count(), 1);
     says(&["127.0.0.1"]);

@@ -86,3 +86,23 @@ async fn the_messages_of_a_handshake_go_over_one_connection() {
     .await;
     assert_eq!(upstream.connection_count(), 3);
 }
+
+#[tokio::test]
+async fn a_sign_in_lasts_until_a_reload_replaces_the_connections() {
+    let upstream = ntlm_server().await;
+    let config = |more: &str| {
+        let target = format!("http://{}", upstream.address);
+        format!("upstreams: [{{name: up, targets: ['{target}'], connections_max: 1, {more}}}]\n")
+    };
+    let mut gateway = super::load_balancing::start_gateway_from_yaml(&config(""));
+    let mut alice = gateway.connect().await;
+    with_timeout(send_with_auth(&mut alice, "Authorization: NTLM alice\r\n")).await;
+    for (edit, status) in [("response_timeout: 2m", 200), ("idle_connections: 1", 401)] {
+        gateway.reload(&config(edit)).await.unwrap();
+        assert_eq!(
+            with_timeout(send_with_auth(&mut alice, "")).await.0,
+            status,
+            "{edit}"
+        );
+    }
+}

@@ -1,5 +1,7 @@
 //! TLS for connections to upstreams.
 
+use std::cell::OnceCell;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -57,7 +59,13 @@ pub(crate) struct ClientTls {
     pub(crate) cert_expiries: Vec<FileValidity>,
     /// A hash of the files, to detect changes.
     files_digest: [u8; 32],
+    /// A hash of the system's CAs, if they are trusted.
+    system_roots_hash: Option<u64>,
 }
+
+/// The system's CAs during one reload. They are read at most once.
+#[derive(Default)]
+pub(crate) struct SystemRoots(OnceCell<Option<u64>>);
 
 impl ClientTls {
     /// Reads the files in `options`, blocking. Returns `None` if they are unchanged since `current` was loaded.
@@ -75,7 +83,10 @@ impl ClientTls {
         }
         let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let builder = builder.map_err(|error| TlsError::Setup(error.to_string()))?;
-        let verifier = verifier(options, files.ca.as_ref())?;
+        let roots = matches!(options.trust, ServerTrust::System)
+            .then(system_roots)
+            .transpose()?;
+        let verifier = verifier(options, files.ca.as_ref(), roots.as_deref().unwrap_or_default())?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let cert_expiries = files.expiries();
         let mut config = match files.identity {
@@ -90,7 +101,18 @@ impl ClientTls {
             connector: TlsConnector::from(Arc::new(config)),
             cert_expiries,
             files_digest,
+            system_roots_hash: roots.as_deref().map(hash_roots),
         }))
+    }
+
+    /// Whether this connector trusts the system's CAs, and they have changed. Blocks.
+    pub(crate) fn has_outdated(&self, roots: &SystemRoots) -> bool {
+        let current = || {
+            *roots
+                .0
+                .get_or_init(|| system_roots().ok().as_deref().map(hash_roots))
+        };
+        self.system_roots_hash.is_some() && self.system_roots_hash != current()
     }
 
     /// Performs the TLS handshake on `stream`, and verifies the server as `host`: a DNS name, or an IP address without
@@ -169,15 +191,29 @@ impl PemFiles {
     }
 }
 
-/// Returns the certificate verifier for the given trust method and CA file.
-fn verifier(options: &ClientTlsOptions<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
+/// Returns the certificate verifier for the given trust method and CAs.
+fn verifier(
+    options: &ClientTlsOptions<'_>,
+    ca: Option<&PemFile>,
+    system_roots: &[CertificateDer<'static>],
+) -> Result<Arc<ServerVerifier>, TlsError> {
     let verifier = match (options.trust, ca) {
         (ServerTrust::Insecure, _) => Ok(ServerVerifier::insecure()),
         (_, Some(file)) => ServerVerifier::from_ca_file(&file.ca_certs()?),
-        (_, None) => ServerVerifier::from_system_cas(&system_roots()?),
+        (_, None) => ServerVerifier::from_system_cas(system_roots),
     };
     let verifier = verifier.map_err(|error| TlsError::Setup(explain(&error)))?;
     Ok(Arc::new(verifier.with_alt_names(options.subject_alt_names)))
+}
+
+/// Returns a hash that does not depend on the order of `roots`.
+fn hash_roots(roots: &[CertificateDer<'static>]) -> u64 {
+    let hashes = roots.iter().map(|root| {
+        let mut hasher = DefaultHasher::new();
+        root.as_ref().hash(&mut hasher);
+        hasher.finish()
+    });
+    hashes.fold(0, u64::wrapping_add)
 }
 
 /// The certificates in `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else in the system's store.

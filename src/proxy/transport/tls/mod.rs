@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use thiserror::Error;
 use tokio_rustls::rustls;
 
-pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, is_http2};
+pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, SystemRoots, is_http2};
 pub(crate) use client_cert::ClientCertificate;
 pub(crate) use expiry::FileValidity;
 pub(crate) use reload_status::ReloadStatus;

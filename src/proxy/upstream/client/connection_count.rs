@@ -3,8 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use tokio::sync::OwnedSemaphorePermit;
-
+use super::connection_limit::ConnectionPermit;
 use super::pending_queue::PendingQueue;
 
 /// A guard that counts one connection as open until it is dropped.
@@ -13,7 +12,7 @@ pub(crate) struct ConnectionCountGuard {
     /// The requests that wait for a connection.
     pub(super) queue: Rc<PendingQueue>,
     /// `None` for a worker's first HTTP/2 connection, if it exceeds the endpoint's limit.
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<ConnectionPermit>,
 }
 
 impl ConnectionCountGuard {
@@ -21,7 +20,7 @@ impl ConnectionCountGuard {
     pub(crate) fn new(
         count: &Rc<Cell<usize>>,
         queue: &Rc<PendingQueue>,
-        permit: Option<OwnedSemaphorePermit>,
+        permit: Option<ConnectionPermit>,
     ) -> Self {
         count.set(count.get() + 1);
         let (count, queue) = (Rc::clone(count), Rc::clone(queue));

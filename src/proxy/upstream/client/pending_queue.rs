@@ -6,29 +6,21 @@ use std::rc::Rc;
 use tokio::sync::Notify;
 
 /// One worker's queue of requests that wait for a connection to one upstream.
+#[derive(Default)]
 pub(crate) struct PendingQueue {
     waiter_count: Cell<u32>,
-    waiters_max: u32,
     capacity_freed: Notify,
 }
 
 impl PendingQueue {
-    pub(crate) fn new(waiters_max: u32) -> Rc<Self> {
-        Rc::new(Self {
-            waiter_count: Cell::new(0),
-            waiters_max,
-            capacity_freed: Notify::new(),
-        })
-    }
-
     /// Whether no request is waiting, so that a new one may skip the queue.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiter_count.get() == 0
     }
 
     /// Joins the queue until the returned entry is dropped. Returns `None` if the queue is full.
-    pub(crate) fn enter(self: &Rc<Self>) -> Option<QueueEntry> {
-        if self.waiter_count.get() >= self.waiters_max {
+    pub(crate) fn enter(self: &Rc<Self>, waiters_max: u32) -> Option<QueueEntry> {
+        if self.waiter_count.get() >= waiters_max {
             return None;
         }
         self.waiter_count.set(self.waiter_count.get() + 1);

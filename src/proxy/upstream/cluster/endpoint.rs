@@ -1,15 +1,15 @@
-//! One address of a target, with the counters that all workers share.
+//! One address of a target, in one configuration.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
 
 use weir_config::Target;
 
-use crate::upstream::client::connection_limit::ConnectionLimit;
+use super::health::SharedHealth;
+use super::server::Server;
 use crate::upstream::discovery::address::EndpointAddress;
 
-/// One address of a target. Its counters cover all workers.
+/// One address of a target. A reload or a new weight from DNS replaces it, and keeps its server.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     /// The index of the endpoint's target in the configuration.
@@ -21,11 +21,9 @@ pub(crate) struct Endpoint {
     pub(crate) weight: u32,
     /// The address with its priority and weight from DNS.
     pub(crate) resolved_address: EndpointAddress,
-    /// The requests in flight; counted only if load balancing depends on them.
-    pub(crate) requests_in_flight: AtomicU32,
-    pub(crate) connection_limit: ConnectionLimit,
-    /// The number of consecutive failed requests.
-    consecutive_failures: AtomicU32,
+    pub(crate) server: Arc<Server>,
+    /// The results of the checks of this endpoint's configuration.
+    pub(crate) health: SharedHealth,
 }
 
 impl Endpoint {
@@ -33,7 +31,8 @@ impl Endpoint {
         target: usize,
         config: &Target,
         resolved: EndpointAddress,
-        connections_max: u32,
+        server: Arc<Server>,
+        health: SharedHealth,
     ) -> Self {
         let address = resolved.socket;
         let name = match &config.service {
@@ -50,27 +49,8 @@ impl Endpoint {
             name,
             weight: config.weight * resolved.weight,
             resolved_address: resolved,
-            requests_in_flight: AtomicU32::new(0),
-            connection_limit: ConnectionLimit::new(connections_max),
-            consecutive_failures: AtomicU32::new(0),
+            server,
+            health,
         }
-    }
-
-    /// Records a successful request.
-    pub(crate) fn record_success(&self) {
-        // Reading first avoids a write, so that processors can share the cache line.
-        if self.consecutive_failures.load(Relaxed) != 0 {
-            self.reset_failures();
-        }
-    }
-
-    /// Resets the count of consecutive failures.
-    pub(crate) fn reset_failures(&self) {
-        self.consecutive_failures.store(0, Relaxed);
-    }
-
-    /// Records a failed request, and returns the number of consecutive failures.
-    pub(crate) fn record_failure(&self) -> u32 {
-        self.consecutive_failures.fetch_add(1, Relaxed).saturating_add(1)
     }
 }

@@ -1,6 +1,27 @@
 //! Derives an endpoint's health from consecutive health check results. Does no I/O.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
 use weir_config::HealthConfig;
+
+/// The health of a server, which all configurations with the same checks share.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SharedHealth(Arc<Mutex<Health>>);
+
+impl SharedHealth {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Health> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a separate health for other checks. It has the current verdict until the first of them ends.
+    pub(super) fn until_next_check(&self) -> Self {
+        Self(Arc::new(Mutex::new(Health {
+            is_healthy: self.lock().is_healthy,
+            ..Health::default()
+        })))
+    }
+}
 
 /// The health of one endpoint according to its checks. It counts as healthy until the first check ends, so a starting node
 /// serves immediately.
@@ -10,6 +31,8 @@ pub(crate) struct Health {
     has_been_checked: bool,
     /// The number of consecutive checks that contradict the current state.
     contrary_check_streak: u32,
+    /// When the next check is due; `None` before the first.
+    pub(crate) next_check_at: Option<Instant>,
 }
 
 impl Default for Health {
@@ -18,6 +41,7 @@ impl Default for Health {
             is_healthy: true,
             has_been_checked: false,
             contrary_check_streak: 0,
+            next_check_at: None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! All upstreams of one configuration. Unchanged upstreams keep their state across a reload.
+//! All upstreams of one configuration. An upstream keeps its state as long as its name remains.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use weir_config::{Config, DnsConfig, UpstreamConfig};
 
-use crate::transport::tls::TlsError;
+use crate::transport::tls::{SystemRoots, TlsError};
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::stats::UpstreamStats;
 use crate::upstream::discovery::services::ServiceAddresses;
@@ -25,7 +25,7 @@ pub(crate) struct Upstreams {
 impl Upstreams {
     /// Creates the upstreams of `root`, in order, for the given number of workers.
     pub(crate) fn new(root: &Config, workers: usize) -> Self {
-        let state = |config| Arc::new(UpstreamState::new(config, workers));
+        let state = |config| UpstreamState::new(config, workers);
         Self {
             states: root.upstreams.iter().map(state).collect(),
             dns: root.dns.clone(),
@@ -39,25 +39,35 @@ impl Upstreams {
         let _ = self.service_addresses.set(addresses);
     }
 
-    /// Returns the upstreams for a reload to `root`. An unchanged upstream keeps its endpoints, their health and its
-    /// connections. Upstreams with TLS files are always recreated, which closes connections to servers that are no longer
-    /// trusted.
+    /// Returns the upstreams for a reload to `root`, with their TLS files loaded. Does not affect these upstreams. Blocks.
+    ///
+    /// # Errors
+    /// Those of [`Self::load_tls`].
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
-    pub(crate) fn reconfigured(&self, root: &Config, workers: usize) -> Self {
-        let now = std::time::Instant::now();
+    pub(crate) fn reconfigured(&self, root: &Config, workers: usize) -> Result<Self, TlsError> {
+        let (now, system_roots) = (std::time::Instant::now(), SystemRoots::default());
         let named = self.states.iter();
         let named: HashMap<&str, _> = named.map(|state| (state.config.name.as_str(), state)).collect();
-        let state = |config: &UpstreamConfig| {
-            let known = named.get(config.name.as_str()).copied();
-            let kept = known.filter(|state| *state.config == *config && !state.has_tls_files());
-            kept.cloned().unwrap_or_else(|| {
-                Arc::new(UpstreamState::new(config, workers).inherit_counters_and_dns(known, now))
-            })
+        let state = |config: &UpstreamConfig| match named.get(config.name.as_str()) {
+            Some(known) => known.reconfigured(config, &system_roots, now),
+            None => {
+                let state = UpstreamState::new(config, workers);
+                state.load_tls().map(|_| state)
+            }
         };
-        Self {
-            states: root.upstreams.iter().map(state).collect(),
+        Ok(Self {
+            states: root.upstreams.iter().map(state).collect::<Result<_, _>>()?,
             dns: root.dns.clone(),
             service_addresses: self.service_addresses.clone(),
+        })
+    }
+
+    /// Makes each changed upstream replace its previous version. Call it once the reload cannot fail.
+    pub(crate) fn activate(&self) {
+        for state in &self.states {
+            if let Some(previous) = state.persistent.active().filter(|it| !Arc::ptr_eq(it, state)) {
+                state.take_over_from(&previous);
+            }
         }
     }
 
@@ -91,7 +101,7 @@ impl Upstreams {
         states.filter_map(move |state| {
             let lost = state.lost_name();
             let reason = lost.map(|name| format!("the host name `{name}` no longer exists"));
-            let reason = reason.or_else(|| state.failure_streak.reportable_reason(now));
+            let reason = reason.or_else(|| state.persistent.failure_streak.reportable_reason(now));
             reason.map(|why| (state.config.name.clone(), why))
         })
     }

@@ -5,28 +5,17 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The limit on concurrent retries to one upstream, across all workers.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct RetryBudget {
     active_retries: AtomicU32,
-    retry_ratio_permille: u32,
-    retries_min: u32,
 }
 
 impl RetryBudget {
-    /// Creates a budget that allows concurrent retries for `permille` thousandths of the requests in flight, but at least `min`
-    /// retries.
-    pub(crate) fn new(permille: u32, min: u32) -> Self {
-        Self {
-            active_retries: AtomicU32::new(0),
-            retry_ratio_permille: permille,
-            retries_min: min,
-        }
-    }
-
-    /// Returns a permit for one more retry, if the budget for `in_flight` requests allows it.
-    pub(crate) fn try_acquire(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
-        let share = in_flight.saturating_mul(u64::from(self.retry_ratio_permille)) / 1000;
-        let max = share.max(u64::from(self.retries_min));
+    /// Returns a permit for one more retry. Concurrent retries may number `permille` thousandths of the requests `in_flight`,
+    /// and at least `min`.
+    pub(crate) fn try_acquire(&self, in_flight: u64, permille: u32, min: u32) -> Option<RetryPermit<'_>> {
+        let share = in_flight.saturating_mul(u64::from(permille)) / 1000;
+        let max = share.max(u64::from(min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
         let acquired = self.active_retries.fetch_update(Relaxed, Relaxed, increment);
         acquired.ok().map(|_| RetryPermit(self))
@@ -49,15 +38,15 @@ mod tests {
 
     #[test]
     fn retries_are_bounded_by_the_share_and_the_minimum_and_come_free_again() {
-        let budget = RetryBudget::new(200, 2);
-        let few: Vec<_> = (0..5).filter_map(|_| budget.try_acquire(4)).collect();
+        let budget = RetryBudget::default();
+        let acquire = |in_flight| budget.try_acquire(in_flight, 200, 2);
+        let few: Vec<_> = (0..5).filter_map(|_| acquire(4)).collect();
         assert_eq!(few.len(), 2);
-        let more: Vec<_> = (0..50).filter_map(|_| budget.try_acquire(100)).collect();
+        let more: Vec<_> = (0..50).filter_map(|_| acquire(100)).collect();
         assert_eq!(more.len(), 18);
-        assert!(budget.try_acquire(100).is_none() && budget.try_acquire(105).is_some());
+        assert!(acquire(100).is_none() && acquire(105).is_some());
         drop((few, more));
-        assert!(budget.try_acquire(0).is_some());
-        let none = RetryBudget::new(0, 0);
-        assert!(none.try_acquire(1_000_000).is_none());
+        assert!(acquire(0).is_some());
+        assert!(budget.try_acquire(1_000_000, 0, 0).is_none());
     }
 }

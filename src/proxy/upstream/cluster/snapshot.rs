@@ -23,6 +23,8 @@ pub(crate) enum EndpointStatus {
 /// An immutable copy of the state of an upstream's endpoints.
 #[derive(Debug)]
 pub(crate) struct EndpointSnapshot {
+    /// The number of changes of the upstream's endpoints that the snapshot is known to include.
+    pub(crate) generation: u64,
     pub(crate) endpoints: Vec<EndpointState>,
     /// The hash ring, if requests are balanced by key.
     pub(crate) ring: Option<Arc<HashRing>>,

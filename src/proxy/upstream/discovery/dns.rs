@@ -14,18 +14,10 @@ use weir_config::{DnsConfig, UpstreamConfig};
 use weir_io::resolver::{NameServers, Resolver, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
 
-use super::address::EndpointAddress;
 use super::dns_answers::{DnsAnswers, Lookup};
-use super::dns_schedule::LookupSchedule;
+use super::dns_state::DnsState;
 use crate::upstream::cluster::endpoint_set::ADDRESSES_PER_TARGET_MAX;
 use crate::upstream::cluster::state::UpstreamState;
-
-/// The state of the lookups of one target. It outlives reloads, which therefore neither lose an answer nor cause a lookup.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DnsState {
-    pub(crate) answers: DnsAnswers,
-    schedule: LookupSchedule,
-}
 
 /// Returns the index and host name of each target that needs DNS resolution.
 pub(crate) fn dns_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
@@ -64,11 +56,7 @@ pub(crate) async fn resolve_loop(
         let outcome = dns.answers.record(target, lookup, is_routable);
         dns.schedule
             .record(outcome, &config, phase, Instant::now(), &mut rng);
-        state.set_dns_state(index, dns.clone());
-        match &dns.answers.endpoint_addresses {
-            Some(addresses) => update_target_addresses(&state, index, &target.host, addresses),
-            None => _ = state.update(|endpoints| endpoints.record_lookup_failure(index)),
-        }
+        publish_answers(&state, index, &dns);
     }
 }
 
@@ -97,13 +85,21 @@ async fn look_up_name(resolver: &Resolver, name: &str, config: &DnsConfig, known
     }
 }
 
-/// Replaces the addresses of `target`, and logs a change.
-fn update_target_addresses(state: &UpstreamState, target: usize, name: &str, addresses: &[EndpointAddress]) {
-    if state.update(|endpoints| endpoints.set_addresses(target, addresses, Instant::now())) {
+/// Stores `dns` and the addresses that follow from it in one step, so that a reload copies both or neither. Logs a change.
+fn publish_answers(state: &UpstreamState, target: usize, dns: &DnsState) {
+    let addresses = dns.answers.endpoint_addresses.as_deref();
+    let has_changed = state.update(|endpoints| {
+        endpoints.dns_state(target).clone_from(dns);
+        match addresses {
+            Some(addresses) => endpoints.set_addresses(target, addresses, Instant::now()),
+            None => endpoints.record_lookup_failure(target),
+        }
+    });
+    if let Some(addresses) = addresses.filter(|_| has_changed) {
         let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
         weir_telemetry::log::info!(
             upstream = state.config.name,
-            name,
+            name = state.config.targets[target].host,
             ?addresses,
             "resolved upstream addresses"
         );

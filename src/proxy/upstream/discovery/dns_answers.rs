@@ -43,7 +43,7 @@ pub(crate) struct DnsAnswers {
     /// The SRV targets, while SRV records define the endpoints.
     pub(super) srv_targets: Option<Vec<SrvTarget>>,
     /// The endpoints that result, once there has been an answer.
-    pub(crate) endpoint_addresses: Option<Vec<EndpointAddress>>,
+    pub(super) endpoint_addresses: Option<Vec<EndpointAddress>>,
     /// For the name or its SRV targets, the number of answers without an address since the last one with an address.
     misses_by_name: BTreeMap<String, u32>,
 }

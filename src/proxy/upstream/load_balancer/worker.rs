@@ -1,16 +1,19 @@
 //! One worker's load balancer for one upstream: selects an endpoint, and reserves a connection to it.
+//!
+//! - `view`: follows changes of the endpoints, and reloads.
 
 #![expect(clippy::disallowed_methods, reason = "reads the clock and randomness")]
 
+mod view;
+
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use rand::Rng as _;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng};
 use tokio::net::TcpStream;
 use weir_config::{Balance, UpstreamProtocol};
 
@@ -19,9 +22,9 @@ use super::hash_key::HashInput;
 use super::tried::TriedEndpoints;
 use crate::runtime::ticks::TickClock;
 use crate::upstream::client::pending_queue::PendingQueue;
-use crate::upstream::cluster::endpoint::Endpoint;
+use crate::upstream::cluster::persistent::WorkerCounters;
 use crate::upstream::cluster::snapshot::EndpointSnapshot;
-use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
+use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect_socket;
@@ -38,7 +41,9 @@ pub(crate) struct WorkerUpstream {
     view: RefCell<EndpointView>,
     rng: RefCell<SmallRng>,
     /// The number of mirrored requests in flight to the upstream.
-    pub(crate) mirrors_in_flight: Cell<u32>,
+    pub(crate) mirrors_in_flight: Rc<Cell<u32>>,
+    /// Whether a reload has changed or removed the upstream. Only requests that began earlier still use this version.
+    is_replaced: Cell<bool>,
 }
 
 /// The maximum number of connection attempts for one TLS passthrough connection. Attempts that are rejected at once do not
@@ -50,7 +55,6 @@ const FAST_FAILED_CONNECTS_MAX: usize = 32;
 
 /// One worker's cached view of an upstream's endpoints. It is rebuilt when the endpoints change.
 struct EndpointView {
-    generation: u64,
     snapshot: Arc<EndpointSnapshot>,
     /// The connection pool of each endpoint, in order.
     pools: Vec<Rc<EndpointPool>>,
@@ -96,32 +100,6 @@ impl EndpointView {
 }
 
 impl WorkerUpstream {
-    /// Creates the load balancer for the worker with index `worker`. Each worker starts its round robin at a different endpoint.
-    pub(crate) fn new(state: &Arc<UpstreamState>, worker: usize, ticks: &Rc<TickClock>) -> Self {
-        let empty = EndpointView {
-            generation: 0,
-            snapshot: state.snapshot(),
-            pools: Vec::new(),
-            weights: Vec::new(),
-            usable_indices: Vec::new(),
-            round_robin: RoundRobin::default(),
-            valid_until: None,
-        };
-        let upstream = Self {
-            state: Arc::clone(state),
-            worker_index: worker,
-            tick_clock: Rc::clone(ticks),
-            queue: PendingQueue::new(state.config.pending_max),
-            rng: RefCell::new(SmallRng::from_os_rng()),
-            view: RefCell::new(empty),
-            mirrors_in_flight: Cell::new(0),
-        };
-        let mut view = upstream.build_endpoint_view(&[], Instant::now());
-        view.round_robin = RoundRobin::new(&view.weights, worker);
-        upstream.view.replace(view);
-        upstream
-    }
-
     /// Returns the upstream's timeouts, for requests without a route.
     pub(crate) fn timeouts(&self) -> Timeouts {
         Timeouts::new(&self.state.config)
@@ -144,8 +122,8 @@ impl WorkerUpstream {
         };
         self.counters().record_failure(failure);
         let now = Instant::now();
-        self.state.failure_streak.record_failure(error, now);
-        if self.state.failure_streak.claim_log_line(now) {
+        self.state.persistent.failure_streak.record_failure(error, now);
+        if self.state.persistent.failure_streak.claim_log_line(now) {
             let upstream = &self.state.config.name;
             weir_telemetry::log::warn!(upstream, %error, "upstream requests are failing");
         }
@@ -234,7 +212,7 @@ impl WorkerUpstream {
             let connecting = tokio::time::timeout(self.state.config.connect_timeout, connecting);
             error = match connecting.await {
                 Ok(Ok(stream)) => {
-                    pool.endpoint.record_success();
+                    pool.endpoint.server.record_success();
                     tried.readmit_fallback_endpoint(&pool);
                     return Ok(stream);
                 }
@@ -286,7 +264,7 @@ impl WorkerUpstream {
         {
             return Ok(reserved);
         }
-        let Some(entry) = self.queue.enter() else {
+        let Some(entry) = self.queue.enter(self.state.config.pending_max) else {
             counters.pending_queue_overflows.add(1);
             return Err(UpstreamError::NoConnectionCapacity);
         };
@@ -360,7 +338,7 @@ impl WorkerUpstream {
                 return ring.walk(hash).find(|index| is_used(index) && fits(*index));
             }
             if self.state.config.balance == Balance::LeastRequest {
-                let load = |index: usize| pools[index].endpoint.requests_in_flight.load(Relaxed);
+                let load = |index: usize| pools[index].endpoint.server.requests_in_flight.load(Relaxed);
                 return pick_least_request(usable, weights, load, fits, &mut *self.rng.borrow_mut());
             }
             round_robin.next(weights, fits)
@@ -383,69 +361,5 @@ impl WorkerUpstream {
             fallbacks.min_by_key(|index| (snapshot.endpoints[*index].fallback_rank(), rng.random::<u32>()))
         };
         chosen.and_then(|index| pools.get(index).cloned())
-    }
-
-    /// Rebuilds the view if the endpoints have changed or it has expired.
-    fn refresh_endpoint_view(&self, now: Instant) {
-        let mut view = self.view.borrow_mut();
-        let is_expired = view.valid_until.is_some_and(|until| until <= now);
-        if is_expired && view.snapshot.next_readmission_at.is_some_and(|at| at <= now) {
-            self.state.update(|set| set.end_expired_ejections(now));
-        }
-        if !is_expired && view.generation == self.state.endpoints_generation() {
-            return;
-        }
-        let new = self.build_endpoint_view(&view.pools, now);
-        // A map, because there may be thousands of endpoints.
-        let previous = view.pools.iter().enumerate();
-        let previous: HashMap<_, _> = previous.map(|(index, pool)| (Rc::as_ptr(pool), index)).collect();
-        let previous_index = |index: usize| previous.get(&Rc::as_ptr(new.pools.get(index)?)).copied();
-        let round_robin = view.round_robin.reweighted(&new.weights, previous_index);
-        let kept: HashSet<_> = new.pools.iter().map(Rc::as_ptr).collect();
-        let removed = view.pools.iter().filter(|pool| !kept.contains(&Rc::as_ptr(pool)));
-        removed.for_each(|pool| pool.retire());
-        *view = EndpointView { round_robin, ..new };
-        drop(view);
-        self.queue.wake_all();
-    }
-
-    /// Builds a view of the current endpoints, reusing their `known` pools.
-    fn build_endpoint_view(&self, known: &[Rc<EndpointPool>], now: Instant) -> EndpointView {
-        // Read the generation before the snapshot, so that a change between the two reads causes another rebuild.
-        let generation = self.state.endpoints_generation();
-        let snapshot = self.state.snapshot();
-        let known = known.iter().map(|pool| (Arc::as_ptr(&pool.endpoint), pool));
-        let known: HashMap<_, _> = known.collect();
-        let pool = |endpoint: &Arc<Endpoint>| {
-            let known = known.get(&Arc::as_ptr(endpoint)).copied();
-            known.cloned().unwrap_or_else(|| {
-                EndpointPool::new(
-                    &self.state,
-                    endpoint,
-                    &self.queue,
-                    self.worker_index,
-                    &self.tick_clock,
-                )
-            })
-        };
-        let weights = snapshot.weights(self.state.config.slow_start, now);
-        let is_usable = |index: &usize| weights.values.get(*index).is_some_and(|weight| *weight > 0);
-        let pools = snapshot.endpoints.iter().map(|state| pool(&state.endpoint));
-        EndpointView {
-            generation,
-            pools: pools.collect(),
-            usable_indices: (0..weights.values.len()).filter(is_usable).collect(),
-            weights: weights.values,
-            valid_until: weights.valid_until,
-            round_robin: RoundRobin::default(),
-            snapshot,
-        }
-    }
-}
-
-/// Retires the pools of a removed upstream: idle connections close, and those in use finish their requests.
-impl Drop for WorkerUpstream {
-    fn drop(&mut self) {
-        self.view.get_mut().pools.iter().for_each(|pool| pool.retire());
     }
 }

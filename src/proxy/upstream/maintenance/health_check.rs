@@ -71,8 +71,15 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
     };
     let mut rng = SmallRng::from_os_rng();
     loop {
+        let due_at = endpoint.health.lock().next_check_at;
+        if let Some(due_at) = due_at {
+            tokio::time::sleep_until(due_at.into()).await;
+        }
         let result = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
         let outcome = result.unwrap_or(Err(CheckError::Timeout));
+        // Jitter keeps nodes that started together from checking at the same time.
+        let pause = config.interval.mul_f64(rng.random_range(0.9..=1.1));
+        endpoint.health.lock().next_check_at = Some(Instant::now() + pause);
         // A lack of local resources is no evidence of the server's health.
         let is_local_failure = matches!(outcome, Err(CheckError::Connect(LocalResourcesExhausted(_))));
         let passed = outcome.is_ok();
@@ -88,8 +95,6 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
         if !is_local_failure {
             state.record_probe(&endpoint, passed, Instant::now());
         }
-        // Jitter keeps nodes that started together from checking at the same time.
-        tokio::time::sleep(config.interval.mul_f64(rng.random_range(0.9..=1.1))).await;
     }
 }
 

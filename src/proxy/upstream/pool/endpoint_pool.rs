@@ -13,7 +13,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 use weir_config::Balance;
 
@@ -21,14 +20,15 @@ use super::lease::{Connection, Lease};
 use super::restart::watch_for_restart;
 use crate::runtime::ticks::TickClock;
 use crate::upstream::client::connection_count::ConnectionCountGuard;
-use crate::upstream::client::connection_limit::ConnectionLimit;
+use crate::upstream::client::connection_limit::{ConnectionLimit, ConnectionPermit};
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::ServerSilenceTimer;
 use crate::upstream::client::http2::multiplexed::{Http2Connection, is_past};
 use crate::upstream::client::pending_queue::PendingQueue;
 use crate::upstream::cluster::endpoint::Endpoint;
-use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
+use crate::upstream::cluster::persistent::WorkerCounters;
+use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::{HttpVersion, TargetAddressing};
 use crate::upstream::error::UpstreamError;
 
@@ -42,12 +42,19 @@ pub(crate) struct EndpointPool {
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) queue: Rc<PendingQueue>,
     worker_index: usize,
+    connections: Rc<Connections>,
+    /// The permit that a request has waited for, while that request selects its endpoint.
+    pub(super) granted_permit: RefCell<Option<ConnectionPermit>>,
+    pub(super) tick_clock: Rc<TickClock>,
+}
+
+/// One worker's connections to one server. The pools of successive configurations share them, so every field outlives a reload.
+#[derive(Default)]
+struct Connections {
     idle: RefCell<Vec<IdleConnection>>,
     http2_conns: RefCell<Vec<Rc<Http2Connection>>>,
     /// The number of connections that are open or being opened.
     open_connection_count: Rc<Cell<usize>>,
-    /// The permit that a request has waited for, while that request selects its endpoint.
-    pub(super) granted_permit: RefCell<Option<OwnedSemaphorePermit>>,
     /// The task that gives up idle connections when other workers need them.
     shortage_watcher: RefCell<Option<JoinHandle<()>>>,
     /// Whether some of the endpoint's spare connections may come from this pool.
@@ -55,9 +62,8 @@ pub(crate) struct EndpointPool {
     /// Whether the pool is opening a connection that may use HTTP/2. Other requests could share such a connection.
     is_opening_http2: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
-    /// Whether the endpoint was removed. A retired pool stores no connections.
+    /// Whether the server was removed, or needs other connections. A retired pool stores no connections.
     is_retired: Cell<bool>,
-    pub(super) tick_clock: Rc<TickClock>,
 }
 
 struct IdleConnection {
@@ -96,20 +102,40 @@ impl EndpointPool {
             endpoint: Arc::clone(endpoint),
             queue: Rc::clone(queue),
             worker_index: worker,
-            idle: RefCell::default(),
-            http2_conns: RefCell::default(),
-            open_connection_count: Rc::default(),
+            connections: Rc::default(),
             granted_permit: RefCell::default(),
-            shortage_watcher: RefCell::default(),
-            has_spares: Cell::new(false),
-            is_opening_http2: Cell::new(false),
-            protocol: Cell::new(None),
-            is_retired: Cell::new(false),
             tick_clock: Rc::clone(ticks),
             upstream_state: Arc::clone(state),
         };
-        pool.protocol.set(pool.target().http_version);
+        pool.connections.protocol.set(pool.target().http_version);
         Rc::new(pool)
+    }
+
+    /// Returns a pool that has the same connections, for another endpoint of the same server.
+    pub(crate) fn successor(&self, state: &Arc<UpstreamState>, endpoint: &Arc<Endpoint>) -> Rc<Self> {
+        let pool = Rc::new(Self {
+            upstream_state: Arc::clone(state),
+            endpoint: Arc::clone(endpoint),
+            queue: Rc::clone(&self.queue),
+            worker_index: self.worker_index,
+            connections: Rc::clone(&self.connections),
+            granted_permit: RefCell::default(),
+            tick_clock: Rc::clone(&self.tick_clock),
+        });
+        for connection in pool.connections.http2_conns.borrow().iter() {
+            connection.server_silence_max.set(state.config.response_timeout);
+        }
+        // The task would keep the previous configuration in memory.
+        if let Some(watcher) = pool.connections.shortage_watcher.take() {
+            watcher.abort();
+            pool.watch_for_shortage();
+        }
+        pool
+    }
+
+    /// Whether one of the two pools is a successor of the other, or both are the same.
+    pub(crate) fn shares_connections_with(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.connections, &other.connections)
     }
 
     pub(crate) fn target(&self) -> &TargetAddressing {
@@ -117,20 +143,19 @@ impl EndpointPool {
     }
 
     pub(super) fn limit(&self) -> &ConnectionLimit {
-        &self.endpoint.connection_limit
+        &self.endpoint.server.connection_limit
     }
 
-    /// Returns whether this pool belongs to the upstream `state` and has not been retired.
-    pub(crate) fn belongs_to(&self, state: &Arc<UpstreamState>) -> bool {
-        !self.is_retired.get() && Arc::ptr_eq(&self.upstream_state, state)
+    pub(super) fn is_retired(&self) -> bool {
+        self.connections.is_retired.get()
     }
 
     /// Records a failed request to the endpoint.
     pub(crate) fn record_failure(&self) {
         if self.upstream_state.record_failure(&self.endpoint, Instant::now) {
             tokio::spawn(watch_for_restart(
-                Arc::downgrade(&self.upstream_state),
-                Arc::clone(&self.endpoint),
+                Arc::clone(&self.upstream_state.persistent),
+                Arc::clone(&self.endpoint.server),
             ));
         }
     }
@@ -156,11 +181,14 @@ impl EndpointPool {
     /// Returns whether a request can be sent now, or a connection can be opened for it. `protocol` is the required HTTP
     /// version, if any.
     pub(crate) fn has_capacity(&self, protocol: Option<HttpVersion>) -> bool {
-        self.http2_conns.borrow_mut().retain(|it| !it.is_unusable());
+        self.connections
+            .http2_conns
+            .borrow_mut()
+            .retain(|it| !it.is_unusable());
         let can_share = |it: &Rc<Http2Connection>| protocol != Some(HttpVersion::Http1) && it.has_capacity();
         // An idle connection that turns out to be closed frees capacity for a new one.
-        !self.idle.borrow().is_empty()
-            || self.http2_conns.borrow().iter().any(can_share)
+        !self.connections.idle.borrow().is_empty()
+            || self.connections.http2_conns.borrow().iter().any(can_share)
             || self.needs_only_permit(protocol)
                 && (self.limit().has_free_permit()
                     || self.granted_permit.borrow().is_some()
@@ -178,7 +206,7 @@ impl EndpointPool {
         let shared = || may_share.then(|| self.checkout_http2()).flatten();
         let lease = if needs_new {
             // The idle connections may all be closed, like the one that just failed.
-            self.idle.borrow_mut().pop();
+            self.connections.idle.borrow_mut().pop();
             shared()
         } else {
             self.checkout_idle().or_else(shared)
@@ -203,7 +231,7 @@ impl EndpointPool {
             .as_ref()
             .and_then(|_| self.take_spare())
             .filter(|_| !needs_new);
-        let guard = ConnectionCountGuard::new(&self.open_connection_count, &self.queue, permit);
+        let guard = ConnectionCountGuard::new(&self.connections.open_connection_count, &self.queue, permit);
         Some(match spare {
             Some(stream) => {
                 let connection = Connection::Http1(Http1Connection::new(stream, Some(guard)));
@@ -214,14 +242,14 @@ impl EndpointPool {
     }
 
     fn checkout_http2(self: &Rc<Self>) -> Option<Lease> {
-        let shared = self.http2_conns.borrow();
+        let shared = self.connections.http2_conns.borrow();
         let connection = shared.iter().find(|connection| connection.has_capacity())?;
         Some(Lease::shared(self, connection, true))
     }
 
     /// Takes the most recently used idle connection that is still open, and drops any closed ones that it finds.
     fn checkout_idle(self: &Rc<Self>) -> Option<Lease> {
-        let mut pooled = self.idle.borrow_mut();
+        let mut pooled = self.connections.idle.borrow_mut();
         let idle = std::iter::from_fn(|| pooled.pop()).find(|idle| !idle.is_unusable())?;
         Some(Lease::new(self, Connection::Http1(idle.connection), true))
     }
@@ -229,9 +257,9 @@ impl EndpointPool {
     /// Returns whether a request with a permit may connect. Requests that can use HTTP/2 must wait instead while a potential
     /// HTTP/2 connection is still opening or its stream limit is unknown.
     pub(super) fn needs_only_permit(&self, protocol: Option<HttpVersion>) -> bool {
-        let shared = self.http2_conns.borrow();
+        let shared = self.connections.http2_conns.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.is_stream_limit_known.get() || it.sender.is_closed();
-        let none_pending = || !self.is_opening_http2.get() && shared.iter().all(is_settled);
+        let none_pending = || !self.connections.is_opening_http2.get() && shared.iter().all(is_settled);
         protocol == Some(HttpVersion::Http1) || none_pending()
     }
 
@@ -244,12 +272,12 @@ impl EndpointPool {
 
     pub(super) fn is_exempt_if_http2(&self, protocol: Option<HttpVersion>) -> bool {
         protocol.or(self.target().http_version) != Some(HttpVersion::Http1)
-            && self.open_connection_count.get() == 0
+            && self.connections.open_connection_count.get() == 0
     }
 
     /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
     pub(super) fn return_connection(self: &Rc<Self>, line: Http1Connection, keep_alive: Option<Duration>) {
-        if line.is_closing() || self.is_retired.get() {
+        if line.is_closing() || self.connections.is_retired.get() {
             return;
         }
         let config = &self.upstream_state.config;
@@ -262,8 +290,8 @@ impl EndpointPool {
         };
         if self.limit().is_scarce() {
             self.add_spare(idle);
-        } else if self.idle.borrow().len() < config.idle_connections {
-            self.idle.borrow_mut().push(idle);
+        } else if self.connections.idle.borrow().len() < config.idle_connections {
+            self.connections.idle.borrow_mut().push(idle);
             self.watch_for_shortage();
             self.queue.wake_one();
         }
@@ -275,8 +303,8 @@ impl EndpointPool {
         let keep = |idle: &IdleConnection| {
             !idle.is_unusable() && now.wrapping_sub(idle.idle_since_tick) < idle_ticks_max
         };
-        self.idle.borrow_mut().retain(keep);
-        self.http2_conns.borrow_mut().retain(|connection| {
+        self.connections.idle.borrow_mut().retain(keep);
+        self.connections.http2_conns.borrow_mut().retain(|connection| {
             let is_idle = connection.active_streams.get() == 0;
             let is_old = now.wrapping_sub(connection.idle_since_tick.get()) >= idle_ticks_max;
             !(connection.sender.is_closed() || is_idle && is_old || connection.is_idle_expired())
@@ -284,14 +312,18 @@ impl EndpointPool {
         self.close_old_spares(idle_ticks_max);
     }
 
-    /// Retires the pool of a removed endpoint: closes idle connections and stores no more. Requests in flight run to
+    /// Retires the pool: closes idle connections and stores no more. Requests in flight run to
     /// completion.
     pub(crate) fn retire(&self) {
-        self.is_retired.set(true);
-        self.idle.borrow_mut().clear();
-        self.http2_conns.borrow_mut().clear();
+        self.connections.is_retired.set(true);
+        self.connections.idle.borrow_mut().clear();
+        self.connections.http2_conns.borrow_mut().clear();
         self.close_old_spares(0);
-        self.shortage_watcher.take().iter().for_each(JoinHandle::abort);
+        self.connections
+            .shortage_watcher
+            .take()
+            .iter()
+            .for_each(JoinHandle::abort);
     }
 }
 
@@ -311,9 +343,9 @@ impl ConnectPermit {
         protocol: Option<HttpVersion>,
         count_guard: ConnectionCountGuard,
     ) -> Self {
-        let is_shared = protocol.or(pool.protocol.get()) != Some(HttpVersion::Http1);
+        let is_shared = protocol.or(pool.connections.protocol.get()) != Some(HttpVersion::Http1);
         if is_shared {
-            pool.is_opening_http2.set(true);
+            pool.connections.is_opening_http2.set(true);
         }
         Self {
             pool: Rc::clone(pool),
@@ -331,7 +363,7 @@ impl ConnectPermit {
     /// Returns a lease of the newly opened HTTP/1 connection.
     pub(crate) fn lease_http1(self, line: Http1Connection) -> Lease {
         if self.required_version.is_none() {
-            self.pool.protocol.set(Some(HttpVersion::Http1));
+            self.pool.connections.protocol.set(Some(HttpVersion::Http1));
             self.pool.limit().set_http2(false);
         }
         Lease::new(&self.pool, Connection::Http1(line), false)
@@ -345,7 +377,7 @@ impl ConnectPermit {
         silence: Rc<ServerSilenceTimer>,
     ) -> (Lease, Rc<Http2Connection>) {
         let pool = &self.pool;
-        pool.protocol.set(Some(HttpVersion::Http2));
+        pool.connections.protocol.set(Some(HttpVersion::Http2));
         pool.limit().set_http2(true);
         let connection = Rc::new(Http2Connection {
             sender,
@@ -354,13 +386,16 @@ impl ConnectPermit {
             is_stream_limit_known: Cell::new(false),
             has_received_goaway: Cell::new(false),
             silence_timer: silence,
-            server_silence_max: pool.upstream_state.config.response_timeout,
+            server_silence_max: Cell::new(pool.upstream_state.config.response_timeout),
             idle_since_tick: Cell::new(pool.tick_clock.now()),
             was_used: Cell::new(false),
             idle_deadline: Cell::default(),
         });
-        if !pool.is_retired.get() {
-            pool.http2_conns.borrow_mut().push(Rc::clone(&connection));
+        if !pool.connections.is_retired.get() {
+            pool.connections
+                .http2_conns
+                .borrow_mut()
+                .push(Rc::clone(&connection));
             pool.watch_for_shortage();
         }
         (Lease::shared(pool, &connection, false), connection)
@@ -370,7 +405,7 @@ impl ConnectPermit {
 impl Drop for ConnectPermit {
     fn drop(&mut self) {
         if self.may_be_http2 {
-            self.pool.is_opening_http2.set(false);
+            self.pool.connections.is_opening_http2.set(false);
             self.pool.queue.wake_all();
         }
     }

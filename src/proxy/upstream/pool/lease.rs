@@ -54,7 +54,7 @@ pub(crate) enum Connection {
 impl Lease {
     pub(super) fn new(pool: &Rc<EndpointPool>, connection: Connection, is_reused: bool) -> Self {
         if pool.tracks_requests_in_flight() {
-            pool.endpoint.requests_in_flight.fetch_add(1, Relaxed);
+            pool.endpoint.server.requests_in_flight.fetch_add(1, Relaxed);
         }
         Self {
             connection: Some(connection),
@@ -204,7 +204,7 @@ impl Drop for Lease {
         let in_flight = &pool.counters().requests_in_flight;
         in_flight.sub(u64::from(self.is_counted_in_flight));
         if pool.tracks_requests_in_flight() {
-            pool.endpoint.requests_in_flight.fetch_sub(1, Relaxed);
+            pool.endpoint.server.requests_in_flight.fetch_sub(1, Relaxed);
         }
         if let Some(Connection::Http2(connection, _)) = self.connection.take() {
             connection.active_streams.set(connection.active_streams.get() - 1);

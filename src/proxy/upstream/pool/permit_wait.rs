@@ -5,10 +5,9 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
-
 use super::endpoint_pool::EndpointPool;
 use crate::runtime::deferred::{BoxedFuture, boxed};
+use crate::upstream::client::connection_limit::ConnectionPermit;
 use crate::upstream::cluster::target::HttpVersion;
 
 /// The most endpoints that one request waits for, which bounds its memory.
@@ -23,7 +22,7 @@ pub(crate) struct PermitWait(Vec<Place>);
 struct Place {
     pool: Rc<EndpointPool>,
     /// Yields `None` if the pool no longer needs a permit.
-    permit: BoxedFuture<'static, Option<OwnedSemaphorePermit>>,
+    permit: BoxedFuture<'static, Option<ConnectionPermit>>,
 }
 
 /// Lets a pool use a permit until this is dropped.
@@ -79,10 +78,7 @@ impl Drop for Grant {
     }
 }
 
-async fn wait_for_permit(
-    pool: Rc<EndpointPool>,
-    protocol: Option<HttpVersion>,
-) -> Option<OwnedSemaphorePermit> {
+async fn wait_for_permit(pool: Rc<EndpointPool>, protocol: Option<HttpVersion>) -> Option<ConnectionPermit> {
     // A request that cannot use its permits must not keep its timeout and other tasks from running.
     tokio::task::coop::consume_budget().await;
     tokio::select! {

@@ -6,7 +6,6 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, header};
 
@@ -14,7 +13,6 @@ use super::endpoint_pool::EndpointPool;
 use super::lease::Lease;
 use crate::protocol::headers::hop_by_hop::has_header;
 use crate::upstream::client::http1::Http1Connection;
-use crate::upstream::cluster::state::UpstreamState;
 
 /// The schemes that authenticate connections.
 const CONNECTION_AUTH_SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
@@ -31,11 +29,16 @@ impl PinnedConnection {
         self.idle.replace(Some((Rc::clone(pool), line)));
     }
 
-    /// Leases the client's pinned connection for the upstream `state`. Waits until the previous exchange on the connection has
-    /// finished. Returns `None` if there is no such connection, or if the server has closed it.
-    pub(crate) async fn take_lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
-        let is_match = |(pool, _): &mut (Rc<EndpointPool>, Http1Connection)| pool.belongs_to(state);
-        let (pool, line) = self.idle.borrow_mut().take_if(is_match)?;
+    /// Leases the client's pinned connection, if `current_pool` finds the pool that now owns it. Waits until the previous exchange
+    /// on the connection has finished. Returns `None` if there is no such connection, or if the server has closed it.
+    pub(crate) async fn take_lease(
+        self: &Rc<Self>,
+        current_pool: impl FnOnce(&Rc<EndpointPool>) -> Option<Rc<EndpointPool>>,
+    ) -> Option<Lease> {
+        // A retired connection must free its permit for the one that replaces it.
+        self.idle.borrow_mut().take_if(|(pool, _)| pool.is_retired());
+        let pool = current_pool(&self.idle.borrow().as_ref()?.0)?;
+        let (_, line) = self.idle.take()?;
         let is_open = line.wait_ready().await;
         is_open.then(|| Lease::pinned(&pool, line, self))
     }

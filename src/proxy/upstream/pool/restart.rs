@@ -4,12 +4,12 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::connect::connect_socket;
-use crate::upstream::cluster::endpoint::Endpoint;
-use crate::upstream::cluster::state::UpstreamState;
+use crate::upstream::cluster::persistent::PersistentState;
+use crate::upstream::cluster::server::Server;
 use crate::upstream::error::UpstreamError;
 
 /// The shortest pause between two attempts. It is short compared with the start of a server.
@@ -17,17 +17,20 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The pause grows to this fraction of the time since the ejection, which allows about 90 attempts in 30 s.
 const PAUSE_DIVISOR: u32 = 20;
 
-/// Connects to `endpoint` until an attempt succeeds or its current ejection ends. If the upstream has health checks, only they
+/// Connects to `server` until an attempt succeeds or its current ejection ends. If the upstream has health checks, only they
 /// can tell that the server is back.
-pub(super) async fn watch_for_restart(upstream: Weak<UpstreamState>, endpoint: Arc<Endpoint>) {
+pub(super) async fn watch_for_restart(upstream: Arc<PersistentState>, server: Arc<Server>) {
     let started_at = Instant::now();
-    let Some(ends_at) = upstream.upgrade().and_then(|state| state.ejection_end(&endpoint)) else {
+    let Some(ends_at) = server.ejection_end() else {
         return;
     };
     loop {
         tokio::time::sleep(PAUSE_MIN.max(started_at.elapsed() / PAUSE_DIVISOR)).await;
-        let Some(state) = upstream.upgrade() else { return };
-        if Instant::now() >= ends_at || state.ejection_end(&endpoint) != Some(ends_at) {
+        let Some(state) = upstream.active() else { return };
+        let Some(endpoint) = state.endpoint_of(&server) else {
+            return;
+        };
+        if Instant::now() >= ends_at || server.ejection_end() != Some(ends_at) {
             return;
         }
         let connecting = connect_socket(&state.config.targets[endpoint.target_index], endpoint.address);

@@ -248,7 +248,8 @@ impl<'r> RequestAttempts<'r> {
         is_pinned: bool,
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
-        if is_pinned && let Some(lease) = self.params.pinned.take_lease(&self.upstream.state).await {
+        let current_pool = |pool: &Rc<EndpointPool>| self.upstream.current_pool(pool);
+        if is_pinned && let Some(lease) = self.params.pinned.take_lease(current_pool).await {
             return Ok(Some(self.log_selected_endpoint(lease)));
         }
         let reserved = self.upstream.reserve(&self.connection_request(), now).await?;
@@ -371,7 +372,7 @@ impl<'r> RequestAttempts<'r> {
         if self.config().ejection.statuses.contains(&status) {
             pool.record_failure();
         } else {
-            pool.endpoint.record_success();
+            pool.endpoint.server.record_success();
             self.tried.readmit_fallback_endpoint(pool);
         }
         // `restore_buffered_body` comes last, because it aborts an upload that is still in progress.
@@ -387,7 +388,7 @@ impl<'r> RequestAttempts<'r> {
             }
             return StepAfterAttempt::Continue(pause + self.begin_retry());
         }
-        self.upstream.state.failure_streak.record_success();
+        self.upstream.state.persistent.failure_streak.record_success();
         self.has_response = true;
         reply.lease.is_counted_in_flight = true;
         StepAfterAttempt::Break(Ok(reply))
@@ -506,7 +507,12 @@ impl<'r> RequestAttempts<'r> {
         }
         let state = &self.upstream.state;
         if self.permit.is_none() {
-            self.permit = state.retry_budget.try_acquire(state.requests_in_flight());
+            let (budget, retries) = (&state.persistent.retry_budget, &state.config.retries);
+            self.permit = budget.try_acquire(
+                state.requests_in_flight(),
+                retries.budget_permille,
+                retries.budget_min,
+            );
         }
         if self.permit.is_none() {
             debug_events::log_retry_budget_exhausted(&self.params);

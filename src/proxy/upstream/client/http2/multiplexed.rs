@@ -39,7 +39,7 @@ pub(crate) struct Http2Connection {
     /// Tracks the server's silence. If it lasts for the response timeout, the connection gets no requests until the server
     /// sends data.
     pub(crate) silence_timer: Rc<ServerSilenceTimer>,
-    pub(crate) server_silence_max: Duration,
+    pub(crate) server_silence_max: Cell<Duration>,
     pub(crate) idle_since_tick: Cell<u32>,
     /// Whether a stream has ended since the pool last looked for connections to give up.
     pub(crate) was_used: Cell<bool>,
@@ -66,7 +66,7 @@ impl Http2Connection {
     fn is_closing(&self) -> bool {
         self.sender.is_closed()
             || self.has_received_goaway.get()
-            || self.silence_timer.exceeds(self.server_silence_max)
+            || self.silence_timer.exceeds(self.server_silence_max.get())
             || self.is_idle_expired()
     }
 

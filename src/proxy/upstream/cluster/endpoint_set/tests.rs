@@ -23,13 +23,13 @@ fn parse_addresses(texts: &[&str]) -> Vec<SocketAddr> {
 }
 
 fn endpoint_statuses(endpoints: &EndpointSet) -> Vec<(String, EndpointStatus)> {
-    let states = endpoints.snapshot().endpoints;
+    let states = endpoints.snapshot(0).endpoints;
     let state = |state: EndpointState| (state.endpoint.address.ip().to_string(), state.status);
     states.into_iter().map(state).collect()
 }
 
 fn nth_endpoint(endpoints: &EndpointSet, index: usize) -> Arc<Endpoint> {
-    Arc::clone(&endpoints.snapshot().endpoints[index].endpoint)
+    Arc::clone(&endpoints.snapshot(0).endpoints[index].endpoint)
 }
 
 #[test]
@@ -58,9 +58,9 @@ fn a_name_becomes_as_many_endpoints_as_it_has_addresses_and_those_that_stay_keep
 #[test]
 fn an_upstream_resolves_until_every_name_has_been_looked_up_or_one_has_addresses() {
     let mut endpoints = endpoint_set_from_yaml("targets: ['http://a.test', 'http://b.test']");
-    assert!(endpoints.snapshot().is_awaiting_first_lookup);
-    assert!(endpoints.record_lookup_failure(0) && endpoints.snapshot().is_awaiting_first_lookup);
-    assert!(endpoints.record_lookup_failure(1) && !endpoints.snapshot().is_awaiting_first_lookup);
+    assert!(endpoints.snapshot(0).is_awaiting_first_lookup);
+    assert!(endpoints.record_lookup_failure(0) && endpoints.snapshot(0).is_awaiting_first_lookup);
+    assert!(endpoints.record_lookup_failure(1) && !endpoints.snapshot(0).is_awaiting_first_lookup);
     assert!(endpoints.set_addresses(1, &parse_addresses(&["::1"]), Instant::now()));
     assert_eq!(nth_endpoint(&endpoints, 0).name, "b.test:80 (::1)");
 }
@@ -74,13 +74,16 @@ fn what_fails_is_left_out_within_the_share_and_comes_back_when_its_time_is_over(
     let (first, second) = (nth_endpoint(&endpoints, 0), nth_endpoint(&endpoints, 1));
     assert!(endpoints.eject(&first, now) && !endpoints.eject(&first, now));
     assert!(!endpoints.eject(&second, now));
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 20]);
-    assert_eq!(endpoints.snapshot().next_readmission_at, Some(now + 10 * SECOND));
+    assert_eq!(endpoints.snapshot(0).weights(Duration::ZERO, now).values, [0, 20]);
+    assert_eq!(endpoints.snapshot(0).next_readmission_at, Some(now + 10 * SECOND));
     assert!(
         !endpoints.end_expired_ejections(now + 9 * SECOND)
             && endpoints.end_expired_ejections(now + 10 * SECOND)
     );
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 20]);
+    assert_eq!(
+        endpoints.snapshot(0).weights(Duration::ZERO, now).values,
+        [20, 20]
+    );
 }
 
 #[test]
@@ -92,10 +95,13 @@ fn when_none_stands_well_all_are_used() {
     let now = Instant::now();
     let (first, second) = (nth_endpoint(&endpoints, 0), nth_endpoint(&endpoints, 1));
     assert!(endpoints.record_health_check(&first, false, now));
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 60]);
+    assert_eq!(endpoints.snapshot(0).weights(Duration::ZERO, now).values, [0, 60]);
     assert!(endpoints.eject(&second, now));
-    assert!(endpoints.snapshot().is_panic_mode());
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 60]);
+    assert!(endpoints.snapshot(0).is_panic_mode());
+    assert_eq!(
+        endpoints.snapshot(0).weights(Duration::ZERO, now).values,
+        [20, 60]
+    );
 }
 
 #[test]
@@ -105,11 +111,11 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     );
     let (now, slow) = (Instant::now(), 20 * SECOND);
     endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1"]), now);
-    assert_eq!(endpoints.snapshot().weights(slow, now).values, [20, 20]);
+    assert_eq!(endpoints.snapshot(0).weights(slow, now).values, [20, 20]);
     assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
     let back = now + SECOND;
     assert!(endpoints.end_expired_ejections(back));
-    let at = |after: Duration| endpoints.snapshot().weights(slow, back + after);
+    let at = |after: Duration| endpoints.snapshot(0).weights(slow, back + after);
     assert_eq!(
         (at(Duration::ZERO).values, at(Duration::ZERO).valid_until),
         (vec![1, 20], Some(back + SECOND))
@@ -119,7 +125,7 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     // An address that is added later also gets a slow start.
     endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2"]), back + slow);
     assert_eq!(
-        endpoints.snapshot().weights(slow, back + slow).values,
+        endpoints.snapshot(0).weights(slow, back + slow).values,
         [20, 1, 20]
     );
 }
@@ -139,7 +145,7 @@ fn endpoint_set_with_priorities(priorities: &[u32], more: &str) -> EndpointSet {
 #[test]
 fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
     let (mut endpoints, now) = (endpoint_set_with_priorities(&[0, 0, 10], ""), Instant::now());
-    let weights = |endpoints: &EndpointSet| endpoints.snapshot().weights(Duration::ZERO, now).values;
+    let weights = |endpoints: &EndpointSet| endpoints.snapshot(0).weights(Duration::ZERO, now).values;
     assert_eq!(weights(&endpoints), [20, 20, 0]);
     assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
     assert_eq!(weights(&endpoints), [0, 20, 0]);
@@ -161,8 +167,8 @@ fn an_unroutable_address_never_replaces_a_routable_one() {
         Instant::now(),
     );
     endpoints.eject(&nth_endpoint(&endpoints, 0), now);
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 0]);
-    let alone = endpoint_set_with_priorities(&[unroutable.priority], "").snapshot();
+    assert_eq!(endpoints.snapshot(0).weights(Duration::ZERO, now).values, [20, 0]);
+    let alone = endpoint_set_with_priorities(&[unroutable.priority], "").snapshot(0);
     assert_eq!(
         (alone.weights(Duration::ZERO, now).values, alone.is_panic_mode()),
         (vec![20], false)
@@ -180,4 +186,51 @@ fn a_probe_ends_an_ejection_only_if_the_server_was_down_during_it() {
         assert_eq!(ended, [false, false, true, false]);
         assert_eq!(endpoint_statuses(&endpoints)[0].1, EndpointStatus::Healthy);
     }
+}
+
+fn reload(endpoints: &EndpointSet, upstream: &str, now: Instant) -> EndpointSet {
+    endpoints.reconfigured(
+        &endpoint_set_from_yaml(upstream).config,
+        HealthTransfer::Share,
+        now,
+    )
+}
+
+#[test]
+fn a_server_is_recognized_whatever_its_position_weight_and_base_path() {
+    let mut before =
+        endpoint_set_from_yaml("targets: ['http://10.0.0.1/a', 'http://10.0.0.1/b', 'http://a.test']");
+    let now = Instant::now();
+    before.set_addresses(2, &parse_addresses(&["10.0.0.2"]), now);
+    let targets = "targets: [{url: 'http://a.test', weight: 2}, 'http://10.0.0.1/c', 'http://10.0.0.1/a', \
+                   'http://10.0.0.1/a2', 'http://10.0.0.1:81/a']";
+    let after = reload(&before, targets, now);
+    let origin = |member: &Arc<Endpoint>| before.find(&member.server).map(|it| it.target_index);
+    let origins: Vec<_> = after.members.iter().map(origin).collect();
+    assert_eq!(origins, [Some(2), Some(1), Some(0), None, None]);
+    assert_eq!(nth_endpoint(&after, 0).weight, 2);
+}
+
+#[test]
+fn the_servers_that_a_reload_adds_start_slowly_and_the_others_continue() {
+    let (now, slow) = (Instant::now(), 20 * SECOND);
+    let first = endpoint_set_from_yaml("targets: ['http://10.0.0.1'], slow_start: 20s");
+    let second = reload(
+        &first,
+        "targets: ['http://10.0.0.1', 'http://10.0.0.2'], slow_start: 20s",
+        now,
+    );
+    let later = now + 10 * SECOND;
+    let all = "targets: ['http://10.0.0.1', 'http://10.0.0.2', 'http://a.test'], slow_start: 20s";
+    let mut third = reload(&second, all, later);
+    third.set_addresses(2, &parse_addresses(&["10.0.0.3"]), later);
+    assert_eq!(third.snapshot(0).weights(slow, later).values, [20, 10, 1]);
+}
+
+#[test]
+fn a_new_priority_from_dns_does_not_end_an_ejection() {
+    let (mut endpoints, now) = (endpoint_set_with_priorities(&[5, 5], ""), Instant::now());
+    assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));
+    assert!(endpoints.set_addresses(0, &parse_addresses(&["10.0.0.1", "10.0.0.2"]), now));
+    assert_eq!(endpoint_statuses(&endpoints)[0].1, EndpointStatus::Ejected);
 }

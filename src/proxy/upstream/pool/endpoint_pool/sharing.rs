@@ -23,11 +23,12 @@ impl EndpointPool {
         let is_wanted =
             limit.has_waiters() || limit.spares().len() < self.upstream_state.spare_connections_max();
         if is_wanted && let Some((stream, guard)) = idle.connection.into_idle_stream() {
-            self.has_spares.set(true);
+            self.connections.has_spares.set(true);
             limit.spares().push(SpareConnection {
                 stream,
                 worker_index: self.worker_index,
                 idle_since_tick: idle.idle_since_tick,
+                epoch: self.upstream_state.connection_epoch,
                 expires_at: idle.expires_at,
             });
             drop(guard);
@@ -39,7 +40,11 @@ impl EndpointPool {
         loop {
             let mut spare = self.limit().spares().pop()?;
             let is_own = spare.worker_index == self.worker_index;
-            if is_usable(&mut spare) && (is_own || spare.stream.move_to_current_runtime().is_ok()) {
+            let is_current = spare.epoch == self.upstream_state.connection_epoch;
+            if is_current
+                && is_usable(&mut spare)
+                && (is_own || spare.stream.move_to_current_runtime().is_ok())
+            {
                 return Some(spare.stream);
             }
         }
@@ -47,15 +52,16 @@ impl EndpointPool {
 
     /// Closes the spares from this pool that have been idle for `idle_ticks_max` or are dead.
     pub(super) fn close_old_spares(&self, idle_ticks_max: u32) {
-        if !self.has_spares.replace(false) {
+        if !self.connections.has_spares.replace(false) {
             return;
         }
         let now = self.tick_clock.now();
         let is_old = |spare: &mut SpareConnection| {
-            if spare.worker_index != self.worker_index {
+            if (spare.worker_index, spare.epoch) != (self.worker_index, self.upstream_state.connection_epoch)
+            {
                 return false;
             }
-            self.has_spares.set(true);
+            self.connections.has_spares.set(true);
             now.wrapping_sub(spare.idle_since_tick) >= idle_ticks_max || !is_usable(spare)
         };
         let old: Vec<_> = self.limit().spares().extract_if(.., is_old).collect();
@@ -67,14 +73,15 @@ impl EndpointPool {
     /// Closes the idle HTTP/2 connections. With `keeps_used`, those that have carried a stream since the last call stay open,
     /// because they would be opened again at once.
     fn close_idle_http2(&self, keeps_used: bool) {
-        self.http2_conns.borrow_mut().retain(|connection| {
+        self.connections.http2_conns.borrow_mut().retain(|connection| {
             connection.was_used.take() && keeps_used || connection.active_streams.get() > 0
         });
     }
 
     /// Makes sure that the pooled connections are given up when they are needed, even if this worker gets no further request.
     pub(super) fn watch_for_shortage(self: &Rc<Self>) {
-        self.shortage_watcher
+        self.connections
+            .shortage_watcher
             .borrow_mut()
             .get_or_insert_with(|| self.spawn_shortage_watcher());
     }
@@ -88,11 +95,15 @@ impl EndpointPool {
             loop {
                 let shortage = pool.limit().next_shortage();
                 if pool.limit().is_scarce() {
-                    pool.idle.take().into_iter().for_each(|idle| pool.add_spare(idle));
+                    pool.connections
+                        .idle
+                        .take()
+                        .into_iter()
+                        .for_each(|idle| pool.add_spare(idle));
                     if pool.limit().has_waiters() && pool.queue.is_empty() {
                         pool.close_idle_http2(rechecks < RECHECKS_BEFORE_CLOSING_ALL);
                     }
-                    if pool.http2_conns.borrow().is_empty() {
+                    if pool.connections.http2_conns.borrow().is_empty() {
                         break;
                     }
                 }
@@ -104,7 +115,7 @@ impl EndpointPool {
                     shortage.await;
                 }
             }
-            pool.shortage_watcher.take();
+            pool.connections.shortage_watcher.take();
         })
     }
 }
