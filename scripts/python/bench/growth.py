@@ -11,7 +11,7 @@ from statistics import median
 
 from processes import Address, Process, stopped_after, url
 
-from . import footprint
+from . import footprint, loading
 from .contestants import HOST, PATH, Contestant, scratch, start_upstream, start_weir
 from .load import Case, measure
 from .options import raise_file_limit
@@ -51,7 +51,11 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=3.0, help="of each round")
     parser.add_argument("--only", choices=list(STEPS))
     parser.add_argument("--memory", action="store_true", help="measure the memory of large configurations instead")
+    parser.add_argument("--loading", action="store_true", help="measure the time of a reload instead")
     args = parser.parse_args()
+    if args.loading:
+        loading.print_table(args.rounds)
+        return
     if args.memory:
         footprint.print_table()
         return

@@ -6,8 +6,8 @@ use http::HeaderName;
 use weir_auth::{CredentialSource, TokenLocation};
 use weir_rules::{CountBy, KeyPart, Rule};
 
-use crate::warnings::applies_to;
-use crate::{Config, ExternalAuth, Forward, RouteConfig};
+use crate::model::routes::index::RouteIndex;
+use crate::{Config, ExternalAuth, Forward};
 
 /// The endings of the headers in which authentication passes a credential on to the upstream, instead of an identity.
 const FORWARDED_CREDENTIAL_ENDINGS: [&str; 7] = [
@@ -24,13 +24,14 @@ const FORWARDED_CREDENTIAL_ENDINGS: [&str; 7] = [
 pub(crate) struct Credentials<'c> {
     /// The parts that any route reads. A client may send its credential to the other routes too.
     read: HashSet<KeyPart>,
-    /// The headers that identify an authenticated client, each with the routes that set it.
-    identities: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
+    /// The headers that identify an authenticated client, each with the names of the routes that set it.
+    identities: HashMap<&'c HeaderName, HashSet<&'c str>>,
+    routes: RouteIndex<'c>,
 }
 
 impl<'c> Credentials<'c> {
     pub(crate) fn new(config: &'c Config) -> Self {
-        let (mut read, mut identities) = (HashSet::new(), HashMap::<_, Vec<_>>::new());
+        let (mut read, mut identities) = (HashSet::new(), HashMap::<_, HashSet<_>>::new());
         for route in config.routes.iter() {
             let service = route.terms.external_auth.as_ref();
             let cached = service.into_iter().flat_map(cached_credentials);
@@ -41,20 +42,24 @@ impl<'c> Credentials<'c> {
             for name in copied.chain(route.action.forwards().flat_map(Forward::claim_headers)) {
                 let mut endings = FORWARDED_CREDENTIAL_ENDINGS.iter();
                 if !endings.any(|ending| name.as_str().ends_with(ending)) {
-                    identities.entry(name).or_default().push(route);
+                    identities.entry(name).or_default().insert(route.name.as_str());
                 }
             }
         }
-        Self { read, identities }
+        Self {
+            read,
+            identities,
+            routes: RouteIndex::new(config.routes.iter()),
+        }
     }
 
     /// Returns the parts of the key of `rule` whose values are credentials.
     pub(crate) fn counted_by(&self, rule: &Rule) -> Vec<KeyPart> {
         let is_identity = |part: &KeyPart| match part {
-            KeyPart::CountBy(CountBy::Header(name)) => {
-                let mut routes = self.identities.get(name).into_iter().flatten();
-                routes.any(|route| applies_to(&rule.scope, route))
-            }
+            KeyPart::CountBy(CountBy::Header(name)) => self.identities.get(name).is_some_and(|setters| {
+                let mut routes = self.routes.in_scope(&rule.scope);
+                routes.any(|route| setters.contains(route.name.as_str()))
+            }),
             _ => false,
         };
         let mut parts = rule.count_by.key_parts();

@@ -8,8 +8,9 @@ use weir_rules::{KeyPart, LimitKind};
 
 use super::Warnings;
 use super::key_sources::{effect_of_absence, is_selected_field};
-use super::rules::{applies_to, indexed_rules};
+use super::rules::indexed_rules;
 use crate::Config;
+use crate::model::routes::index::RouteIndex;
 use crate::model::routes::route::{RouteAction, RouteConfig, UpstreamHost};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
@@ -98,8 +99,9 @@ fn reachable_routes(config: &Config) -> Vec<(usize, &RouteConfig)> {
 /// Warns about the limits and access rules that are not enforced as written.
 pub(super) fn check_limits(config: &Config, warnings: &mut Warnings<'_>) {
     let routes = reachable_routes(config);
+    let route_index = RouteIndex::new(routes.iter().map(|(_, route)| *route));
     for (index, rule) in indexed_rules(config).filter(|_| !routes.is_empty()) {
-        let mut in_scope = routes.iter().filter(|(_, route)| applies_to(&rule.scope, route));
+        let mut in_scope = route_index.in_scope(&rule.scope);
         let is_certificate = |selector: &RuleSelector| matches!(selector, RuleSelector::ClientCert(_));
         let has_certificate =
             rule.count_by.key_parts().contains(&KeyPart::ClientCert) || rule.selectors().any(is_certificate);
@@ -118,9 +120,7 @@ pub(super) fn check_limits(config: &Config, warnings: &mut Warnings<'_>) {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()
             && !(counts_only_auth_failures(rule)
-                && in_scope
-                    .clone()
-                    .all(|(_, route)| route.has_header_access_control()))
+                && in_scope.clone().all(RouteConfig::has_header_access_control))
         {
             ("hits", "the application's responses")
         } else {
@@ -149,11 +149,16 @@ pub(super) fn check_limits(config: &Config, warnings: &mut Warnings<'_>) {
         let problem = "forward auth cannot apply `body_bytes_max`: it does not see request bodies";
         warnings.add(&key, problem, "limit the size in the proxy that asks");
     }
-    check_waits(config, &routes, warnings);
+    check_waits(config, &routes, &route_index, warnings);
 }
 
 /// Warns about waits that outlast the timeout of Weir or, without one, of the proxy.
-fn check_waits(config: &Config, routes: &[(usize, &RouteConfig)], warnings: &mut Warnings<'_>) {
+fn check_waits(
+    config: &Config,
+    routes: &[(usize, &RouteConfig)],
+    route_index: &RouteIndex<'_>,
+    warnings: &mut Warnings<'_>,
+) {
     let timeout = config.downstream.forward_auth_timeout;
     let wait_max = timeout.unwrap_or(USUAL_PROXY_TIMEOUT);
     let (effect, remedy) = match timeout {
@@ -172,7 +177,7 @@ fn check_waits(config: &Config, routes: &[(usize, &RouteConfig)], warnings: &mut
             .iter()
             .filter(|limit| limit.kind() == LimitKind::Queue);
         if queues.any(|queue| queue.period.nominal() >= wait_max)
-            && routes.iter().any(|(_, route)| applies_to(&rule.scope, route))
+            && route_index.in_scope(&rule.scope).next().is_some()
         {
             warnings.add(
                 &format!("rules[{index}].queue"),

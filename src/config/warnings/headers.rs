@@ -9,8 +9,9 @@ use weir_auth::CONSUMER_HEADERS;
 use weir_rules::{CountBy, KeyPart, RuleScope};
 
 use super::Warnings;
-use super::rules::{applies_to, indexed_rules};
+use super::rules::indexed_rules;
 use crate::Config;
+use crate::model::routes::index::RouteIndex;
 use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::headers::{rule_headers, selector_headers};
 
@@ -40,8 +41,8 @@ pub(super) fn check_rules(config: &Config, warnings: &mut Warnings<'_>) {
                 continue;
             };
             let sets = |forward: &Forward| forward.query.set.iter().any(|(set, _)| **set == **name);
-            let mut routes = config.routes.iter();
-            if routes.any(|route| route.action.forwards().any(sets) && applies_to(&rule.scope, route)) {
+            let mut routes = sources.routes.in_scope(&rule.scope);
+            if routes.any(|route| route.action.forwards().any(sets)) {
                 let problem =
                     format!("the rule counts by the client's `{part}`, before `request_query` sets it");
                 warnings.add(&format!("rules[{index}].by"), problem, SELECTOR_REMEDY);
@@ -79,17 +80,20 @@ const SELECTOR_REMEDY: &str =
 /// An index of the request headers that Weir sets itself. Used to find rules that read such a header too early.
 struct HeaderSources<'c> {
     config: &'c Config,
+    routes: RouteIndex<'c>,
     /// Whether Weir sets the consumer headers.
     sets_consumer_headers: bool,
-    /// The routes whose `request_headers` set a header after rules have read it.
-    routes_setting_after_rules: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
+    /// The names of the routes whose `request_headers` set a header after rules have read it.
+    routes_setting_after_rules: HashMap<&'c HeaderName, HashSet<&'c str>>,
     /// The `copy_headers` of all routes.
     copied: HashSet<&'c HeaderName>,
+    /// The headers of the correlation IDs of all routes.
+    correlation_ids: HashSet<&'c HeaderName>,
 }
 
 impl<'c> HeaderSources<'c> {
     fn new(config: &'c Config) -> Self {
-        let mut set_later = HashMap::<_, Vec<_>>::new();
+        let mut set_later = HashMap::<_, HashSet<_>>::new();
         for route in config.routes.iter() {
             for forward in route.action.forwards() {
                 for changes in [&forward.headers, &forward.own_headers] {
@@ -97,15 +101,18 @@ impl<'c> HeaderSources<'c> {
                     let names = valued.into_iter().flatten().map(|(name, _)| name);
                     for name in names.chain(changes.rename.iter().map(|(_, name)| name)) {
                         if !forward.claim_headers().any(|claimed| claimed == name) {
-                            set_later.entry(name).or_default().push(route);
+                            set_later.entry(name).or_default().insert(route.name.as_str());
                         }
                     }
                 }
             }
         }
         let services = config.routes.iter().flat_map(|route| &route.terms.external_auth);
+        let ids = config.routes.iter().flat_map(|route| &route.terms.correlation_id);
         Self {
             config,
+            routes: RouteIndex::new(config.routes.iter()),
+            correlation_ids: ids.map(|id| &id.header).collect(),
             copied: services.flat_map(|service| &service.copy_headers).collect(),
             sets_consumer_headers: config.routes.iter().any(|route| route.auth.is_some()),
             routes_setting_after_rules: set_later,
@@ -129,18 +136,22 @@ impl<'c> HeaderSources<'c> {
             );
             return warnings.add(key, problem, remedy);
         }
-        let mut routes = self.routes_setting_after_rules.get(name).into_iter().flatten();
+        let mut in_scope = self.routes.in_scope(scope);
         // Routes often replace the client's credential with the upstream's. The rule is then meant to see the client's
         // credential.
         let is_credential = ["authorization", "x-api-key", "apikey"].contains(&name.as_str());
-        if let Some(route) = routes.find(|route| !is_credential && applies_to(scope, route)) {
+        if !is_credential
+            && let Some(setters) = self.routes_setting_after_rules.get(name)
+            && let Some(route) = in_scope
+                .clone()
+                .find(|route| setters.contains(route.name.as_str()))
+        {
             let problem = format!(
                 "clients choose the `{name}` that this rule reads, because route `{}` sets it only afterward",
                 route.name
             );
             warnings.add(key, problem, SELECTOR_REMEDY);
         }
-        let mut in_scope = self.config.routes.iter().filter(|route| applies_to(scope, route));
         if is_copied
             && !is_credential
             && let Some(route) =
@@ -160,9 +171,7 @@ impl<'c> HeaderSources<'c> {
 
     /// Whether `name` is the header of the request ID, or of a route's correlation ID.
     fn is_request_id(&self, name: &HeaderName) -> bool {
-        let routes = self.config.routes.iter();
-        let mut ids = routes.filter_map(|route| route.terms.correlation_id.as_ref());
-        name == "x-request-id" || ids.any(|id| id.header == name)
+        name == "x-request-id" || self.correlation_ids.contains(name)
     }
 
     /// Returns advice for the warning if `name` is a forwarding header that cannot have come from a trusted proxy.

@@ -3,11 +3,13 @@
 use weir_rules::{MissingKeyPolicy, parent_rule_name};
 
 use super::Warnings;
-use super::rules::{applies_to, indexed_rules};
+use super::rules::indexed_rules;
+use crate::model::routes::index::RouteIndex;
 use crate::text::scalars::sanitize_for_message;
 use crate::{Config, PathMatch, RouteConfig, RuleDefinition, RuleSelector};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let routes = RouteIndex::new(config.routes.iter());
     for (index, rule) in indexed_rules(config) {
         let mut warn = |source: String, route: Option<String>, is_selector: bool, remedy: &str| {
             let Some(route) = route else { return };
@@ -22,7 +24,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         };
         let is_optional = rule.missing == MissingKeyPolicy::Skip;
         for name in rule.capture_names() {
-            let route = route_without(config, rule, is_optional, |route| {
+            let route = route_without(&routes, rule, is_optional, |route| {
                 let mut have = route.matches.iter().map(|one| matches!(&one.path, PathMatch::Regex(pattern) if pattern.group_index(&name).is_some()));
                 if is_optional {
                     have.any(|has| has)
@@ -38,7 +40,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         }
         for name in rule.body_fields() {
             let is_selector = is_selected_field(rule, &name);
-            let route = route_without(config, rule, is_optional && !is_selector, |route| {
+            let route = route_without(&routes, rule, is_optional && !is_selector, |route| {
                 route.read_body.is_some()
             });
             warn(
@@ -53,15 +55,12 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 
 /// Describes the routes of `rule` that lack a source. If the source `is_optional`, one route with it is enough.
 fn route_without(
-    config: &Config,
+    routes: &RouteIndex<'_>,
     rule: &RuleDefinition,
     is_optional: bool,
     has_source: impl Fn(&RouteConfig) -> bool,
 ) -> Option<String> {
-    let mut routes = config
-        .routes
-        .iter()
-        .filter(|route| applies_to(&rule.scope, route));
+    let mut routes = routes.in_scope(&rule.scope);
     if !is_optional && let Some(route) = routes.clone().find(|route| !has_source(route)) {
         return Some(format!("route `{}`", sanitize_for_message(&route.name)));
     }

@@ -3,14 +3,16 @@
 use weir_rules::{is_model_match, is_version_suffix, parent_rule_name};
 
 use super::Warnings;
-use super::rules::{applies_to, indexed_rules};
+use super::rules::indexed_rules;
 use crate::Config;
+use crate::model::routes::index::RouteIndex;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::text::scalars::sanitize_for_message;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
-    check_routes(config, warnings);
+    let routes = RouteIndex::new(config.routes.iter());
+    check_routes(config, &routes, warnings);
     for (index, rule) in indexed_rules(config).filter(|(_, rule)| rule.reads_model()) {
         let lists = match rule.overrides {
             None => vec![("for", &rule.only), ("deny", &rule.deny_selectors)],
@@ -18,7 +20,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             Some(_) => vec![("overrides", &rule.only)],
         };
         for (key, list) in lists {
-            if let Some((name, snapshot)) = find_unmatched_snapshot(config, rule, list) {
+            if let Some((name, snapshot)) = find_unmatched_snapshot(&routes, rule, list) {
                 let name = sanitize_for_message(name);
                 let snapshot = sanitize_for_message(&snapshot);
                 warnings.add(
@@ -46,14 +48,11 @@ fn raises_limits(config: &Config, tier: &RuleDefinition) -> bool {
 
 /// Returns an exact model name in `list`, with a snapshot of it that a route accepts and `list` does not match.
 fn find_unmatched_snapshot<'l>(
-    config: &Config,
+    routes: &RouteIndex<'_>,
     rule: &RuleDefinition,
     list: &'l [RuleSelector],
 ) -> Option<(&'l str, String)> {
-    let routes = config
-        .routes
-        .iter()
-        .filter(|route| applies_to(&rule.scope, route));
+    let routes = routes.in_scope(&rule.scope);
     let routes: Vec<_> = routes.filter_map(|route| route.llm.as_ref()).collect();
     list.iter().find_map(|selector| {
         let RuleSelector::LlmModel(name) = selector else {
@@ -85,13 +84,17 @@ fn find_unmatched_snapshot<'l>(
 }
 
 /// Warns about routes that do not parse LLM request bodies, although a rule depends on them. `llm: off` suppresses the warning.
-fn check_routes(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_routes(config: &Config, routes: &RouteIndex<'_>, warnings: &mut Warnings<'_>) {
     let rules = config.limits.rules.iter();
     let rules: Vec<_> = rules
         .filter(|rule| rule.llm_token_cost.is_some() || rule.reads_model())
         .collect();
+    let by_route = routes.scopes_by_route(rules.iter().map(|rule| &rule.scope));
     for (index, route) in config.routes.iter().enumerate() {
-        let Some(rule) = rules.iter().find(|rule| applies_to(&rule.scope, route)) else {
+        let Some(rule) = by_route
+            .get(route.name.as_str())
+            .map(|positions| rules[positions[0]])
+        else {
             continue;
         };
         let written = warnings.source.root.get("routes");

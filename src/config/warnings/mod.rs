@@ -51,7 +51,6 @@ use crate::load::layer::Layer;
 use crate::sections::consumers::api_keys::key_expiry_times;
 use crate::text::scalars::sanitize_for_message;
 use collector::{WARNINGS_MAX, Warnings};
-pub(crate) use rules::applies_to;
 
 impl Config {
     /// Returns up to 100 warnings about valid but ineffective settings. `layer` is the parsed input, which provides their

@@ -1,6 +1,6 @@
 //! Warns about a route that takes requests from a protected route, and lacks its access rules.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
 
 use http::{Method, StatusCode};
@@ -9,8 +9,8 @@ use weir_rules::RuleScope;
 use super::Warnings;
 use super::precedence::has_access_rules;
 use super::probe::{MatchOfRoute, Prober, Sample};
-use super::rules::applies_to;
 use super::spellings::{lacks, reaches_upstream_of, rejects};
+use crate::model::routes::index::RouteIndex;
 use crate::text::scalars::sanitize_for_message;
 use crate::tree::Node;
 use crate::{Config, HostMatch, PathMatch, RouteAction, RouteConfig, RouteMatch, RuleDefinition};
@@ -31,6 +31,7 @@ struct Check<'c> {
     limited: HashSet<(&'c str, bool)>,
     /// The enforced rules with a denylist that apply to only some routes.
     denylists: Vec<&'c RuleDefinition>,
+    denylists_by_route: HashMap<&'c str, Vec<usize>>,
     is_generated: bool,
 }
 
@@ -133,8 +134,10 @@ impl<'c> Check<'c> {
         let denylists = config.limits.rules.iter().filter(|rule| {
             !rule.options.shadow && !rule.deny_selectors.is_empty() && rule.scope != RuleScope::Everything
         });
+        let routes = RouteIndex::new(config.routes.iter());
         Self {
             config,
+            denylists_by_route: routes.scopes_by_route(denylists.clone().map(|rule| &rule.scope)),
             prober: Prober::new(config),
             written: root.get("routes").map_or(&[], |routes| routes.node.elements()),
             limited: limited_routes(config, &HashSet::new()),
@@ -152,13 +155,19 @@ impl<'c> Check<'c> {
         }
         // A catch-all route that rejects is the default for unknown paths, from which every route takes requests.
         let blocks = rejects(route) && route.matches.iter().all(|one| *one != RouteMatch::default());
-        has_access_rules(route) || blocks || self.denylists.iter().any(|rule| applies_to(&rule.scope, route))
+        has_access_rules(route) || blocks || !self.denylists_of(route).is_empty()
+    }
+
+    /// Returns the positions in `denylists` of the rules that apply to `route`, in ascending order.
+    fn denylists_of(&self, route: &RouteConfig) -> &[usize] {
+        self.denylists_by_route
+            .get(route.name.as_str())
+            .map_or(&[], Vec::as_slice)
     }
 
     fn protected_matches(&self) -> ProtectedMatches<'c> {
         let protection = |route: &'c RouteConfig| {
             let terms = &route.terms;
-            let denylists = Vec::from_iter(self.denylists.iter().map(|rule| applies_to(&rule.scope, route)));
             (
                 &route.auth,
                 &terms.basic_auth,
@@ -166,7 +175,7 @@ impl<'c> Check<'c> {
                 &terms.ip_restriction,
                 &terms.user_agents,
                 rejects(route),
-                denylists,
+                self.denylists_of(route),
             )
         };
         let mut all = ProtectedMatches::default();
@@ -306,13 +315,13 @@ impl<'c> Check<'c> {
         let setting = settings
             .into_iter()
             .find(|(key, is_lacking)| *is_lacking && !is_replaced(*key));
-        let mut denylists = self.denylists.iter();
+        let mut denylists = self.denylists_of(protected).iter();
         setting
             .map(|(key, _)| Gap::Setting(key))
             .or_else(|| {
                 denylists
-                    .find(|rule| applies_to(&rule.scope, protected) && !applies_to(&rule.scope, route))
-                    .map(|rule| Gap::Denylist(rule))
+                    .find(|position| self.denylists_of(route).binary_search(position).is_err())
+                    .map(|position| Gap::Denylist(self.denylists[*position]))
             })
             .or_else(|| (rejects(protected) && !has_access_rules(route)).then_some(Gap::Rejection))
     }

@@ -1,6 +1,6 @@
 //! Warns about rules that match unexpected requests or count by an unexpected key.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use weir_rules::{CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector};
 
@@ -8,6 +8,7 @@ use super::Warnings;
 use super::authentication::accepts_jwt;
 use super::paths::describe_pattern_syntax;
 use crate::Config;
+use crate::model::routes::index::RouteIndex;
 use crate::model::routes::route::{PathMatch, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::text::scalars::sanitize_for_message;
@@ -28,10 +29,11 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
     check_leases_enabled(config, warnings);
     check_quota_routes(config, warnings);
+    let route_index = RouteIndex::new(config.routes.iter());
     for (index, rule) in indexed_rules(config) {
-        check_matches(config, rule, index, warnings);
+        let routes = || Vec::from_iter(route_index.in_scope(&rule.scope));
+        check_matches(config, rule, index, routes, warnings);
         let rule = &rule.rule;
-        let routes = || routes_of_rule(config, rule);
         let only_key = if rule.overrides.is_some() {
             "overrides"
         } else {
@@ -74,7 +76,8 @@ pub(super) fn indexed_rules(config: &Config) -> impl Iterator<Item = (usize, &Ru
     })
 }
 
-pub(crate) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
+/// Tests one route. To find the routes of many rules, use [`RouteIndex`].
+pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
     match scope {
         RuleScope::Everything => true,
         RuleScope::Routes(names) => names.contains(&route.name),
@@ -122,7 +125,13 @@ fn check_quota_routes(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-fn check_matches(config: &Config, rule: &RuleDefinition, index: usize, warnings: &mut Warnings<'_>) {
+fn check_matches<'c>(
+    config: &Config,
+    rule: &RuleDefinition,
+    index: usize,
+    routes: impl Fn() -> Vec<&'c RouteConfig>,
+    warnings: &mut Warnings<'_>,
+) {
     if rule.matches.is_empty() {
         return;
     }
@@ -138,7 +147,7 @@ fn check_matches(config: &Config, rule: &RuleDefinition, index: usize, warnings:
             "test the conditions in its caller",
         );
     }
-    let routes = routes_of_rule(config, rule);
+    let routes = routes();
     for one in &rule.matches {
         super::routes::check_match(one, &key, warnings);
         let mut routed = routes.iter().flat_map(|route| &route.matches);
@@ -182,20 +191,6 @@ fn check_bucket_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
             rate.period.unqualified()
         ),
     );
-}
-
-fn routes_of_rule<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
-    let routes = config.routes.iter();
-    match &rule.scope {
-        RuleScope::Everything => routes.collect(),
-        RuleScope::Routes(names) => {
-            let names: HashSet<_> = names.iter().collect();
-            routes.filter(|route| names.contains(&route.name)).collect()
-        }
-        RuleScope::Upstream(name) => routes
-            .filter(|route| route.upstreams().any(|one| one == name))
-            .collect(),
-    }
 }
 
 fn check_selectors<'c>(

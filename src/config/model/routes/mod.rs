@@ -1,6 +1,7 @@
 //! The types of routes.
 //!
 //! - `route`: matches and actions.
+//! - `index`: the routes in the scope of a rule.
 //! - `policies`: CORS, IP restrictions, correlation IDs and session cookies.
 //! - `basic_auth`: htpasswd users.
 //! - `external_auth`: authorization by an HTTP service.
@@ -13,6 +14,7 @@
 pub(crate) mod basic_auth;
 pub(crate) mod changes;
 pub(crate) mod external_auth;
+pub(crate) mod index;
 pub(crate) mod llm;
 pub(crate) mod pattern;
 pub(crate) mod policies;

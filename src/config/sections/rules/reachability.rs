@@ -8,6 +8,7 @@ use weir_rules::{KeyPart, MissingKeyPolicy, RuleScope, Selector};
 use super::positions::ParsedRule;
 use super::selectors::GlobalSelectors;
 use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean_or};
+use crate::model::routes::index::RouteIndex;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selection::covers_scope_of;
@@ -17,7 +18,7 @@ use crate::schema::section_reader::Spanned;
 /// The routes and global settings that determine which requests can reach a rule.
 #[derive(Clone, Copy)]
 struct ReachabilityContext<'c> {
-    routes: &'c [RouteConfig],
+    routes: &'c RouteIndex<'c>,
     global_selectors: &'c GlobalSelectors,
     /// Whether `/v1/check` is enabled, whose callers can name a consumer.
     has_check_api: bool,
@@ -32,7 +33,7 @@ pub(crate) fn check_reachable(
     report: &ErrorCollector,
 ) {
     let reach = ReachabilityContext {
-        routes,
+        routes: &RouteIndex::new(routes),
         global_selectors: global,
         has_check_api,
     };
@@ -124,12 +125,7 @@ impl ReachabilityContext<'_> {
     }
 
     fn has_route(self, scope: &RuleScope, accepts: impl Fn(&RouteConfig) -> bool) -> bool {
-        let mut routes = self.routes.iter().filter(|route| accepts(route));
-        routes.any(|route| match scope {
-            RuleScope::Everything => true,
-            RuleScope::Routes(names) => names.contains(&route.name),
-            RuleScope::Upstream(name) => route.upstreams().any(|upstream| upstream == name),
-        })
+        self.routes.in_scope(scope).any(accepts)
     }
 }
 
