@@ -65,7 +65,7 @@ def _check_operations(report: Report, release: Release) -> None:
     @contextmanager
     def operation(name: str) -> Iterator[list[int]]:
         """Fills the list with the admitted requests of each window, until the whole limit is admitted again."""
-        first, admitted = _window() + 1, list[int]()
+        first, admitted = _window(), list[int]()
         yield admitted
         release.wait_for_rollout("statefulset")
         last = _window()
