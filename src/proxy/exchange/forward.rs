@@ -75,7 +75,6 @@ impl<'r> OutboundRequest<'r> {
             .then(|| HeaderLines::with_capacity(ADDED_HEADERS_CAPACITY_BYTES));
         hop_by_hop::prepare_upstream_headers(
             (&mut parts.headers, lines.as_mut()),
-            version,
             (context.connection.peer(), client),
             context.host(),
             &context.request_id,

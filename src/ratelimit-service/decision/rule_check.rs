@@ -2,9 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use http::header::HOST;
 use weir_config::request::path::RequestPath;
+use weir_config::request::routing::RequestHost;
 use weir_config::{DenyReason, OnMissingKey};
-use weir_core::clients::named_limit_entries;
+use weir_core::clients::{KeyChange, named_limit_entries};
 use weir_core::decide::DenialReason;
 use weir_core::{CountBy, Identity, LimitKind, MissingKeyPolicy, Rule, WindowLimit};
 use weir_node::RuleCounters;
@@ -37,6 +39,9 @@ impl Evaluator {
         let found = config.rules.iter().find(|(_, rule)| rule.name == name);
         let (_, rule) = found.ok_or_else(|| RequestError::UnknownRule(name.to_owned()))?;
         let (key, mut attrs) = (client.key_for(rule), client.attributes()?);
+        let text = std::str::from_utf8(key.unwrap_or_default()).ok();
+        let sent_host = text.filter(|_| key.is_some() && rule.count_by == CountBy::Header(HOST));
+        let host = sent_host.map(RequestHost::new);
         let path;
         let path_key;
         let identity = match (client.missing_key_policy(rule), &rule.count_by, key) {
@@ -54,11 +59,13 @@ impl Evaluator {
                 path_key = path.rate_limit_key(config.has_tolerant_upstreams);
                 Ok(Identity::Path(&path_key))
             }
-            _ => Ok(identity_from_key(rule, key, config.ip_prefixes)?),
+            _ => {
+                let key = host.as_ref().map(|host| host.normalized().as_bytes()).or(key);
+                Ok(identity_from_key(rule, key, config.ip_prefixes)?)
+            }
         };
         let is_shared =
             client.missing_key_policy(rule) == Some(MissingKeyPolicy::Ip) && attrs.client_ip.is_none();
-        let text = std::str::from_utf8(key.unwrap_or_default()).ok();
         match &rule.count_by {
             CountBy::Ip => attrs.client_ip = text.and_then(|text| text.parse::<IpAddr>().ok()),
             CountBy::Consumer => attrs.consumer = text,
@@ -83,6 +90,9 @@ impl Evaluator {
                 self.metrics.incomplete_checks(setting);
             }
             let rule = config.rules.get(tier.rule_index).unwrap_or(rule);
+            let former = sent_host.map(|host| Identity::Header(host.as_bytes()));
+            let former = former.filter(|former| self.uses_former_key(tier.rule_index, former, &identity));
+            let identity = former.unwrap_or(identity);
             items.push(CheckItem {
                 key: self.hasher.hash(&identity),
                 identity,
@@ -108,6 +118,14 @@ impl Evaluator {
                 .incomplete_checks(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
         }
         Ok(result)
+    }
+
+    /// Returns whether a ban or a client limit is stored only under the `former` identity. Up to version 0.8.0, checks counted
+    /// each spelling of a host separately.
+    fn uses_former_key(&self, rule_index: usize, former: &Identity<'_>, current: &Identity<'_>) -> bool {
+        let [former, current] = [former, current].map(|identity| self.hasher.hash(identity));
+        let clients = self.limiter().clients();
+        former != current && clients.uses_former_key(rule_index, KeyChange { former, current }, wall_clock())
     }
 
     /// Decides a check under a `limit` that the request supplies. All checks with the same `name`, key and period share a

@@ -10,6 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use http::HeaderName;
+use http::header::HOST;
+use weir_config::request::routing::{RequestHost, normalize_selector_value, values_of_line};
 use weir_config::{
     AddressFile, Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule,
     for_each_applicable_rule,
@@ -222,7 +224,13 @@ impl RuleMatcher {
                 }
                 SelectorAttribute::Header(name) => {
                     let header = attrs.header.filter(|(known, _)| *known == name);
-                    let is_listed = header.map(|(_, value)| values.contains(value));
+                    let is_listed = header.map(|(_, line)| match str::from_utf8(line) {
+                        Ok(host) if name == HOST => RequestHost::new(host)
+                            .selector_values(None)
+                            .iter()
+                            .any(|it| has(it)),
+                        _ => values_of_line(name, line).any(|value| values.contains(value)),
+                    });
                     is_listed.ok_or("a request header")
                 }
                 SelectorAttribute::Path => attrs.path.map(has).ok_or("the path"),
@@ -322,8 +330,11 @@ impl SelectorList {
                 RuleSelector::Body { value, .. } => (SelectorAttribute::Unavailable("a body field"), value),
                 RuleSelector::LlmModel(name) => (SelectorAttribute::Unavailable("the model"), name),
             };
-            let known = values.entry(attribute).or_default();
-            known.insert(value.clone().into_bytes());
+            let value = match &attribute {
+                SelectorAttribute::Header(name) => normalize_selector_value(name, value),
+                _ => value.clone(),
+            };
+            values.entry(attribute).or_default().insert(value.into_bytes());
         }
         Self {
             setting_name: key,

@@ -79,7 +79,7 @@ enum EntryPoint {
 /// The addresses of the gateway, forward auth and the rate limit service of a node.
 type EntryPointAddresses = [SocketAddr; 3];
 
-async fn fetch_entry_point_addresses(node: &Node) -> EntryPointAddresses {
+pub(super) async fn fetch_entry_point_addresses(node: &Node) -> EntryPointAddresses {
     let config = node
         .fetch_admin_json("/v1/config")
         .await

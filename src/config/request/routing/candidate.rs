@@ -5,6 +5,8 @@ use std::cmp::Reverse;
 use crate::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 use http::{HeaderMap, Method};
 
+use super::header::header_values;
+
 /// The attributes of a request that routes match on.
 pub struct MatchInput<'r> {
     /// The index of the listener that received the request.
@@ -65,11 +67,10 @@ pub fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &st
         && parameters.all(|parameter| matches_query(parameter, query))
 }
 
-/// Tests each line of the header with the condition's name.
+/// Tests each value of the header with the condition's name.
 #[inline]
 pub fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
-    let mut lines = headers.get_all(&condition.name).iter();
-    lines.any(|line| condition.value.accepts(line.as_bytes()))
+    header_values(headers, &condition.name).any(|value| condition.value.accepts(value))
 }
 
 /// Tests the first query parameter with the condition's name. Parameters are form-decoded (`+` is a space), and copied only if

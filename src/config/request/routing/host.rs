@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
-/// The host of a request, which is normalized only if a rule counts by it.
+use crate::UrlScheme;
+
+/// The host of a request, which is normalized only if a rule reads it.
 pub struct RequestHost<'h> {
     sent: &'h str,
     lowercase: OnceCell<String>,
@@ -27,6 +29,35 @@ impl<'h> RequestHost<'h> {
             Cow::Owned(host) => self.lowercase.get_or_init(|| host),
         }
     }
+
+    /// Returns the normalized values of the selectors that match this host: its name, and its name and port. Without
+    /// a port, it has the default port of `scheme` (RFC 9110 §4.2.3).
+    #[must_use]
+    pub fn selector_values(&self, scheme: Option<UrlScheme>) -> Vec<String> {
+        let default_port = scheme.map(|scheme| match scheme {
+            UrlScheme::Http => "80",
+            UrlScheme::Https => "443",
+        });
+        let name = self.normalized();
+        let with_port = port(self.sent)
+            .or(default_port)
+            .map(|port| format!("{name}:{port}"));
+        [name.to_owned()].into_iter().chain(with_port).collect()
+    }
+}
+
+/// Normalizes the value of a `header:host` selector like [`normalize_host`], but keeps its port.
+pub(super) fn normalize_host_selector(value: &str) -> String {
+    match (normalize_host(value), port(value)) {
+        (name, Some(port)) => format!("{name}:{port}"),
+        (name, None) => name.into_owned(),
+    }
+}
+
+/// Returns the port of `host` without leading zeros. An empty port is no port (RFC 3986 §6.2.3).
+fn port(host: &str) -> Option<&str> {
+    let digits = host.get(without_port(host).len() + 1..)?;
+    (!digits.is_empty()).then(|| digits.trim_start_matches('0'))
 }
 
 /// Returns `host` in lowercase, without a port or a trailing dot.

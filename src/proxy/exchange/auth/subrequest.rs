@@ -187,8 +187,7 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
         }
     }
     let host = HeaderValue::from_str(routed.host).ok();
-    let (version, request_id) = (request.version(), &context.request_id);
-    prepare_upstream_headers((&mut headers, None), version, client, host.as_ref(), request_id);
+    prepare_upstream_headers((&mut headers, None), client, host.as_ref(), &context.request_id);
     // These describe the client's body or resource, and would make the service wait for a body or return 304.
     remove_matching(&mut headers, |name| {
         name.starts_with("if-") || matches!(name, "connection" | "content-length" | "host" | "range" | "te")

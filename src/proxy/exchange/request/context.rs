@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Instant;
 
-use http::header::FORWARDED;
+use http::header::{COOKIE, FORWARDED};
 use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use hyper::body::Body as _;
 use weir_auth::Caller;
@@ -82,6 +82,11 @@ impl<'c> RequestContext<'c> {
             invalid = restored.err().map(Box::new);
         }
         method::normalize_case(request.method_mut());
+        if (request.version() == Version::HTTP_2 || is_forward_auth)
+            && hop_by_hop::has_header(request.headers(), &COOKIE)
+        {
+            hop_by_hop::join_cookies(request.headers_mut());
+        }
         Self {
             listener_index: listener,
             is_forward_auth,

@@ -89,7 +89,6 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
 /// the original client. `host` is the requested host, which the upstream receives as `Host`.
 pub(crate) fn prepare_upstream_headers(
     (headers, lines): (&mut HeaderMap, Option<&mut HeaderLines>),
-    version: Version,
     (peer, client): (&ClientPeer, IpAddr),
     host: Option<&HeaderValue>,
     request_id: &HeaderValue,
@@ -105,9 +104,6 @@ pub(crate) fn prepare_upstream_headers(
     if has_header(headers, &header::EXPECT) {
         headers.remove(header::EXPECT);
     }
-    if version == Version::HTTP_2 && has_header(headers, &header::COOKIE) {
-        join_cookies(headers);
-    }
     if let Some(host) = host.filter(|host| headers.get(header::HOST) != Some(host)) {
         headers.insert(header::HOST, host.clone());
     }
@@ -116,7 +112,7 @@ pub(crate) fn prepare_upstream_headers(
 }
 
 /// Joins all `Cookie` lines. HTTP/2 may send one per cookie, but an HTTP/1 server reads only the first (RFC 9113 §8.2.3).
-fn join_cookies(headers: &mut HeaderMap) {
+pub(crate) fn join_cookies(headers: &mut HeaderMap) {
     let joined = {
         let lines = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes);
         let lines: SmallVec<[&[u8]; 8]> = lines.collect();
@@ -326,13 +322,7 @@ mod tests {
         let host = HeaderValue::from_static("a.test");
         let id = HeaderValue::from_static("id-1");
         let peer = test_client_peer(trusted);
-        prepare_upstream_headers(
-            (&mut headers, None),
-            Version::HTTP_2,
-            (&peer, peer.address),
-            Some(&host),
-            &id,
-        );
+        prepare_upstream_headers((&mut headers, None), (&peer, peer.address), Some(&host), &id);
         headers
     }
 
@@ -387,8 +377,6 @@ mod tests {
             ("x-forwarded-host", "shop.test"),
             ("te", "trailers, deflate"),
             ("expect", "100-continue"),
-            ("cookie", "theme=dark"),
-            ("cookie", "session=abc"),
         ];
         let headers = prepared_headers(&fields, true);
         let chain: Vec<_> = headers.get_all("x-forwarded-for").iter().collect();
@@ -398,6 +386,12 @@ mod tests {
         assert_eq!(headers["te"], "trailers");
         assert_eq!(headers["connection"], "te");
         assert!(!headers.contains_key("expect"));
+    }
+
+    #[test]
+    fn cookie_lines_are_joined() {
+        let mut headers = header_map(&[("cookie", "theme=dark"), ("cookie", "session=abc")]);
+        join_cookies(&mut headers);
         let cookies: Vec<_> = headers.get_all("cookie").iter().collect();
         assert_eq!(cookies, ["theme=dark; session=abc"]);
     }

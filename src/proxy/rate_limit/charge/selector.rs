@@ -1,11 +1,14 @@
 //! Matches a request against the clients that a rule includes, exempts or denies.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use http::HeaderName;
+use http::header::HOST;
 use subtle::ConstantTimeEq as _;
 use weir_auth::{ConsumerIndex, ConsumerSet};
 use weir_config::request::path::PathComparison;
+use weir_config::request::routing::{header_values, normalize_selector_value};
 use weir_config::{RuleDefinition, RuleMatch, RuleSelector};
 use weir_core::decide::Networks;
 use weir_core::{Selector, is_model_match};
@@ -119,7 +122,7 @@ impl SelectorSet {
         let attributes = list.iter().filter_map(RuleSelector::as_request_attribute);
         let basic: &Vec<Selector> = &attributes.cloned().collect();
         let header = |selector: &Selector| match selector {
-            Selector::Header(name, value) => Some((name.clone(), value.clone())),
+            Selector::Header(name, value) => Some((name.clone(), normalize_selector_value(name, value))),
             _ => None,
         };
         let path = |selector: &Selector| match selector {
@@ -175,9 +178,13 @@ impl SelectorSet {
 
     /// Returns whether a header selector matches. The value may be a secret, so it is compared in constant time.
     fn matches_header(&self, subject: &RequestAttrs<'_>) -> bool {
-        self.headers.iter().any(|(name, value)| {
-            let mut lines = subject.headers.get_all(name).iter();
-            lines.any(|line| bool::from(line.as_bytes().ct_eq(value.as_bytes())))
+        let hosts = LazyCell::new(|| subject.host.selector_values(Some(subject.scheme)));
+        self.headers.iter().any(|(name, wanted)| {
+            let is_wanted = |value: &[u8]| bool::from(value.ct_eq(wanted.as_bytes()));
+            match name == HOST {
+                true => hosts.iter().map(String::as_bytes).any(is_wanted),
+                false => header_values(subject.headers, name).any(is_wanted),
+            }
         })
     }
 }
