@@ -15,6 +15,7 @@ use super::subrequest::{Answer, send};
 use crate::route::AuthService;
 use crate::runtime::deferred::{Deferred, boxed, ready_later, ready_now};
 use crate::state::auth_cache::{Lookup, Refresh, Verdict};
+use crate::state::auth_health::CheckedKey;
 use crate::telemetry::metrics::CacheResult;
 
 /// Returns the answer of `service` for a request. The future can outlive the client's request.
@@ -31,7 +32,7 @@ pub(super) fn answer(
         answer
     };
     let Some(key) = cache.key(service.cache_id, &config.headers, routed.request.headers()) else {
-        let subrequest = send(authed, service);
+        let subrequest = send(authed, service, None);
         return ready_later(async move { counted(CacheResult::Miss, subrequest.await) });
     };
     let now = Instant::now();
@@ -41,16 +42,20 @@ pub(super) fn answer(
         let failed_at = key_failed_at.max(service.health.stalled_at());
         failed_at.is_some_and(|at| now < at + 2 * config.ttl + service.config.timeout)
     };
+    let ask = || {
+        let was_approved = cache.stale(key, config, now).is_some();
+        send(authed, service, Some(CheckedKey { key, was_approved }))
+    };
     let (result, is_own) = match cache.lookup(key, config, has_outage, now) {
         Lookup::Fresh(headers) => return ready_now(counted(CacheResult::Hit, approved(headers))),
         Lookup::Stale(headers, refresh) => {
             if let Some(refresh) = refresh {
-                spawn_refresh(authed, service, refresh);
+                spawn_refresh(authed, ask(), refresh);
             }
             return ready_now(counted(CacheResult::Stale, approved(headers)));
         }
         Lookup::Miss(refresh) => {
-            let task = spawn_refresh(authed, service, refresh);
+            let task = spawn_refresh(authed, ask(), refresh);
             (boxed(async { task.await.ok() }), true)
         }
         Lookup::Pending(mut result) => {
@@ -66,7 +71,7 @@ pub(super) fn answer(
         Lookup::Bypass => (boxed(async { None }), false),
     };
     // This is sent only if it is awaited.
-    let subrequest = send(authed, service);
+    let subrequest = ask();
     let (cache, config) = (Arc::clone(cache), config.clone());
     ready_later(async move {
         let answer = match result.await {
@@ -99,11 +104,10 @@ fn approved(headers: Arc<AuthHeaders>) -> Answer {
 /// Sends the subrequest in its own task, so that a client that disconnects does not cancel it for the others.
 fn spawn_refresh(
     authed: &AuthenticatedRequest<'_, '_>,
-    service: &AuthService,
+    subrequest: impl Future<Output = Answer> + 'static,
     refresh: Refresh,
 ) -> JoinHandle<Answer> {
     let memory_budget = authed.routed.context.connection.worker().memory().bytes_max();
-    let subrequest = send(authed, service);
     tokio::task::spawn_local(async move {
         let answer = subrequest.await;
         refresh.finish(verdict(&answer), memory_budget, Instant::now());

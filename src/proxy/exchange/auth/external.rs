@@ -41,7 +41,7 @@ pub(crate) async fn check_external_auth(
     let config = &service.config;
     let answer = match config.cache() {
         Some(cache) => cached::answer(authed, service, cache),
-        None => Deferred::Right(send(authed, service)),
+        None => Deferred::Right(send(authed, service, None)),
     };
     let answer = match answer {
         Deferred::Left(ready) => ready.await,

@@ -24,6 +24,7 @@ use crate::protocol::headers::hop_by_hop::{prepare_upstream_headers, remove_matc
 use crate::protocol::headers::sanitize::drop_with_aliases;
 use crate::route::AuthService;
 use crate::route::policy::authentication;
+use crate::state::auth_health::CheckedKey;
 use crate::telemetry::metrics::AccessOutcome;
 use crate::upstream::{ForwardParams, HashInput, PinnedConnection, RequestAttempts, SendOptions};
 
@@ -85,6 +86,7 @@ impl Answer {
 pub(super) fn send(
     authed: &AuthenticatedRequest<'_, '_>,
     service: &AuthService,
+    checked: Option<CheckedKey>,
 ) -> Pin<Box<dyn Future<Output = Answer>>> {
     let config = &service.config;
     let context = authed.routed.context;
@@ -157,7 +159,7 @@ pub(super) fn send(
         if !matches!(outcome, AccessOutcome::Failed) {
             health.failures.record_success();
         }
-        health.record_answer(answer.is_outage(), started_at, now);
+        health.record_answer(checked, answer.is_outage(), started_at, now);
         worker.metrics_shard().external_auth(outcome);
         answer
     })
