@@ -25,6 +25,14 @@ READ_AND_WRITE = """async ([target, method]) => {
     const call = (method) => fetch(target, {...options, method}).then((response) => response.status, () => 0);
     return [await call("GET"), await call(method)];
 }"""
+# Sends each of `calls`, a method and its headers, and returns the statuses.
+CALL_ALL = """async ([target, calls]) => {
+    const statuses = [];
+    for (const [method, headers] of calls) {
+        statuses.push(await fetch(target, {method, headers}).then((response) => response.status, () => 0));
+    }
+    return statuses;
+}"""
 
 
 class Site(ThreadingHTTPServer):
@@ -55,6 +63,43 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def check(report: Report, browser: Browser) -> None:
+    routes_by_method(report, browser)
+    routes_by_header(report, browser)
+
+
+def routes_by_header(report: Report, browser: Browser) -> None:
+    """Only one site may call version 2 of an API, and only another one, or any site, may call the rest."""
+    version = {"x-api-version": "2"}
+    with Site() as app, Site() as own, Site() as other:
+        routes: list[dict[str, Any]] = []
+        for name, origin in (("open", "*"), ("restricted", other.url)):
+            common = {"path_prefix": f"/{name}", "upstream": "app"}
+            conditions = {"methods": ["DELETE"], "headers": version}
+            routes += [
+                {"name": f"{name}-2", "cors": {"origins": [own.url], "max_age": "1h"}, **common, **conditions},
+                {"name": name, "cors": {"origins": [origin], "max_age": "1h"}, **common},
+            ]
+        # The earlier calls of each case fill the browser's cache with the method and the header of the last one.
+        cases = [
+            ("the allowed site", own, "restricted", [("DELETE", version), ("DELETE", {})], [200, 0], ["DELETE"]),
+            ("the allowed site", own, "open", [("DELETE", version), ("DELETE", {})], [200, 200], ["DELETE"] * 2),
+        ]
+        calls = [("DELETE", {}), ("GET", version), ("DELETE", version)]
+        for name in ("open", "restricted"):
+            cases.append(("another site", other, name, calls, [200, 200, 0], ["DELETE", "GET"]))
+        with Weir({"upstreams": [{"name": "app", "targets": [app.url]}], "routes": routes}) as weir:
+            for label, site, name, calls, statuses, methods in cases:
+                page = browser.new_page()
+                page.goto(site.url)
+                app.methods.clear()
+                found = page.evaluate(CALL_ALL, [f"{weir.url}/{name}", [list(call) for call in calls]])
+                report.equal(
+                    f"a header route beside the {name} one: {label}", (found, app.methods), (statuses, methods)
+                )
+                page.close()
+
+
+def routes_by_method(report: Report, browser: Browser) -> None:
     with Site() as app, Site() as own, Site() as other:
         routes = [
             {"name": f"{name}-{len(origins)}", "path_prefix": f"/{name}", "upstream": "app"}

@@ -2,15 +2,30 @@
 //!
 //! A browser caches the answer for the URL, and applies it to every method that it lists (Fetch standard, "CORS-preflight
 //! cache"). Those methods can have other routes, so an answer must not allow more than they do.
+//!
+//! A preflight names the headers of its request, but not their values. A route that matches on such a header is assumed to get
+//! the request, and the answer is not cached if another value would lead to a stricter route.
 
-use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE};
-use http::{HeaderMap, Method};
+use std::collections::HashSet;
+
+use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use weir_config::RouteConfig;
 use weir_config::request::path::RequestPath;
 
 use super::request::context::RequestContext;
-use crate::route::MatchInput;
-use crate::route::policy::cors::Cors;
+use crate::route::policy::cors::{Cors, split_names};
+use crate::route::{MatchInput, MatchedRoute};
+
+/// The methods for which a browser may hold a cached answer from another route.
+const COMMON_METHODS: [Method; 6] = [
+    Method::GET,
+    Method::HEAD,
+    Method::POST,
+    Method::PUT,
+    Method::PATCH,
+    Method::DELETE,
+];
 
 /// A preflight request.
 pub(super) struct Preflight<'r, 'c> {
@@ -19,22 +34,34 @@ pub(super) struct Preflight<'r, 'c> {
     pub(super) request: &'r MatchInput<'r>,
 }
 
-impl Preflight<'_, '_> {
-    /// Returns whether the preflight belongs to the route of the method that it has `announced`.
+impl<'c> Preflight<'_, 'c> {
+    /// Returns the route of the request with the `announced` method, if the preflight belongs to that route.
     ///
     /// That route must answer the preflight itself, and yields to one that lists OPTIONS. A preflight needs no credentials and can
     /// have a body, so only a route that matches OPTIONS may forward it.
     #[cold]
-    pub(super) fn belongs_to_route_of(&self, announced: &Method) -> bool {
-        let cors = self
-            .route_of(announced)
-            .and_then(|(route, _)| route.terms.cors.as_ref());
+    pub(super) fn answering_route(&self, announced: &Method) -> Option<MatchedRoute<'c>> {
         let method = &Method::OPTIONS;
-        !self.context.is_forward_auth
-            && cors.is_some_and(|cors| !cors.preflight_continue)
-            && self
-                .route_of(method)
-                .is_none_or(|(own, _)| !own.matches.iter().any(|it| it.methods.contains(method)))
+        let lists_options = |own| {
+            self.config(own)
+                .matches
+                .iter()
+                .any(|it| it.methods.contains(method))
+        };
+        if self.context.is_forward_auth || self.route_without_headers(method).is_some_and(lists_options) {
+            return None;
+        }
+        let by_headers = self.route_by_headers(announced, &self.requested_headers(), None);
+        let mut routes = by_headers
+            .into_iter()
+            .chain(self.route_without_headers(announced));
+        routes.find(|route| {
+            self.config(*route)
+                .terms
+                .cors
+                .as_ref()
+                .is_some_and(|cors| !cors.preflight_continue)
+        })
     }
 
     /// Returns the response headers of the route at `index`, which has the settings `cors`.
@@ -45,43 +72,132 @@ impl Preflight<'_, '_> {
         let fallback = conditions
             .all(|it| it.methods[..] == [Method::OPTIONS])
             .then_some(cors);
+        let requested = self.requested_headers();
         let refusing_route = |method: &Method, answering: &Cors| {
-            self.route_of(method).filter(|(_, own)| {
-                !own.or(fallback)
-                    .is_some_and(|own| own.allows_as_much_as(answering, method, self.request.headers))
-            })
+            let route = self.route_by_headers(method, &requested, fallback);
+            let route = route.or_else(|| self.route_without_headers(method));
+            route.filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, method))
         };
         let refusing = announced.and_then(|method| refusing_route(method, cors));
-        let Some(cors) = refusing.map_or(Some(cors), |(_, own)| own.or(fallback)) else {
+        let Some(cors) = refusing.map_or(Some(cors), |route| self.cors(route).or(fallback)) else {
             return HeaderMap::new();
         };
         let mut headers = cors.preflight_headers(self.request.headers, |method| {
             refusing_route(method, cors).is_none()
         });
+        let allowed = header_names(headers.get(ACCESS_CONTROL_ALLOW_HEADERS));
+        let mut methods = COMMON_METHODS
+            .into_iter()
+            .chain(cors.methods().iter().chain(announced).cloned());
         // POST needs no listing, so a cached answer would let it through with these headers, such as `Content-Type`.
         if headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
-            && refusing_route(&Method::POST, cors)
-                .is_some_and(|(route, _)| route.upstreams().next().is_some())
+            && (refusing_route(&Method::POST, cors)
+                .is_some_and(|route| self.config(route).upstreams().next().is_some())
+                || methods.any(|method| self.can_select_stricter_route(&method, &allowed, cors, fallback)))
         {
             headers.insert(ACCESS_CONTROL_MAX_AGE, 0_u32.into());
         }
         headers
     }
 
-    /// Returns the route of a request with `method` for the same URL, and its CORS settings.
-    fn route_of(&self, method: &Method) -> Option<(&RouteConfig, Option<&Cors>)> {
+    /// Returns whether the headers `names` choose among several routes for `method`, of which one allows less than `answering`.
+    fn can_select_stricter_route(
+        &self,
+        method: &Method,
+        names: &HashSet<HeaderName>,
+        answering: &Cors,
+        fallback: Option<&Cors>,
+    ) -> bool {
+        let mut routes = self.routes_by_headers(method, names, fallback);
+        if routes.is_empty() {
+            return false;
+        }
+        routes.extend(self.route_without_headers(method));
+        let settings = || routes.iter().map(|route| self.cors(*route).or(fallback));
+        settings()
+            .flatten()
+            .chain([answering])
+            .any(|cors| cors.allows_method(method))
+            && settings().any(|cors| self.is_stricter(cors, answering, method))
+    }
+
+    fn is_stricter(&self, cors: Option<&Cors>, answering: &Cors, method: &Method) -> bool {
+        !cors.is_some_and(|cors| cors.allows_as_much_as(answering, method, self.request.headers))
+    }
+
+    /// Returns the route that a request with the headers `names` is assumed to select by them. Each value can have a route with
+    /// its own origins, so the first route that allows the origin is preferred.
+    fn route_by_headers(
+        &self,
+        method: &Method,
+        names: &HashSet<HeaderName>,
+        fallback: Option<&Cors>,
+    ) -> Option<MatchedRoute<'c>> {
+        let routes = self.routes_by_headers(method, names, fallback);
+        let allows_origin = |route: &&MatchedRoute<'_>| {
+            let cors = self.cors(**route).or(fallback);
+            cors.is_some_and(|cors| cors.allows_origin(self.request.headers))
+        };
+        routes.iter().find(allows_origin).or(routes.first()).copied()
+    }
+
+    /// Returns the routes that a request can select by the headers `names`.
+    ///
+    /// A route without CORS settings that needs a certain value is not meant for scripts, and is omitted. Otherwise a route for
+    /// `Content-Type: application/grpc` would refuse every request with a JSON body.
+    fn routes_by_headers(
+        &self,
+        method: &Method,
+        names: &HashSet<HeaderName>,
+        fallback: Option<&Cors>,
+    ) -> Vec<MatchedRoute<'c>> {
+        if names.is_empty() {
+            return Vec::new();
+        }
+        let lookup = MatchInput {
+            method,
+            ..*self.request
+        };
+        let is_unknown = |name: &HeaderName| names.contains(name);
+        let table = self.context.shared().route_table();
+        let found = table
+            .find_by_unknown_headers(self.path, &lookup, is_unknown)
+            .into_iter();
+        found
+            .filter(|it| self.cors(it.matched()).or(fallback).is_some() || !it.depends_on_value(is_unknown))
+            .map(|it| it.matched())
+            .collect()
+    }
+
+    /// Returns the route of a request with `method` for the same URL, if it has only the headers of the preflight.
+    fn route_without_headers(&self, method: &Method) -> Option<MatchedRoute<'c>> {
         let shared = self.context.shared();
         let lookup = &MatchInput {
             method,
             ..*self.request
         };
-        let hit = match shared.paths.may_have_readings(self.path) {
+        Some(match shared.paths.may_have_readings(self.path) {
             true => shared.route_table().resolve(self.path, lookup).ok()??.matched,
             false => shared.route(lookup)?.1,
-        };
-        Some((
-            &shared.config().routes[hit.route],
-            shared.routes[hit.route].cors(),
-        ))
+        })
     }
+
+    fn requested_headers(&self) -> HashSet<HeaderName> {
+        header_names(self.request.headers.get(ACCESS_CONTROL_REQUEST_HEADERS))
+    }
+
+    fn config(&self, matched: MatchedRoute<'_>) -> &'c RouteConfig {
+        &self.context.shared().config().routes[matched.route]
+    }
+
+    fn cors(&self, matched: MatchedRoute<'_>) -> Option<&'c Cors> {
+        self.context.shared().routes[matched.route].cors()
+    }
+}
+
+fn header_names(list: Option<&HeaderValue>) -> HashSet<HeaderName> {
+    let names = list.into_iter().flat_map(split_names);
+    names
+        .filter_map(|name| HeaderName::from_bytes(name).ok())
+        .collect()
 }

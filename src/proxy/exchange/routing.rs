@@ -72,14 +72,12 @@ pub(super) fn route<'r, 'c>(
         path: &path,
         request: &lookup,
     };
-    let announced = requested
+    let found = if let Some(hit) = requested
         .as_ref()
-        .filter(|method| preflight.belongs_to_route_of(method));
-    let lookup = MatchInput {
-        method: announced.unwrap_or(lookup.method),
-        ..lookup
-    };
-    let found = if shared.paths.may_have_readings(&path) {
+        .and_then(|method| preflight.answering_route(method))
+    {
+        Some((&shared.routes[hit.route], hit))
+    } else if shared.paths.may_have_readings(&path) {
         route_all_readings(context, &path, &lookup)?
     } else {
         shared.route(&lookup)

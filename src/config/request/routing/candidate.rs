@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use crate::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
-use http::{HeaderMap, Method};
+use crate::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme, ValueMatch};
+use http::{HeaderMap, HeaderName, Method};
 
 use super::header::header_values;
 
@@ -36,6 +36,12 @@ pub struct MatchCandidate {
 }
 
 impl MatchCandidate {
+    /// Returns whether the result of a condition depends on the value of a header for which `is_unknown` is true.
+    pub fn depends_on_value(&self, is_unknown: impl Fn(&HeaderName) -> bool) -> bool {
+        let mut headers = self.conditions.headers.iter();
+        headers.any(|it| it.value != ValueMatch::Present && is_unknown(&it.name))
+    }
+
     /// Returns a sort key that puts higher precedence first, among matches with the same path.
     pub(super) fn rank(&self) -> (bool, Reverse<usize>, Reverse<usize>, bool) {
         let conditions = &self.conditions;
@@ -48,10 +54,22 @@ impl MatchCandidate {
     /// matched by the trie, so only a regex path is tested.
     #[inline]
     pub(super) fn matches(&self, request: &MatchInput<'_>) -> bool {
+        self.may_match(request, |_| false)
+    }
+
+    /// Like [`MatchCandidate::matches`], but a condition on a header whose value `is_unknown` counts as met.
+    #[inline]
+    pub(super) fn may_match(
+        &self,
+        request: &MatchInput<'_>,
+        is_unknown: impl Fn(&HeaderName) -> bool,
+    ) -> bool {
         let conditions = &self.conditions;
         (conditions.methods.is_empty() || conditions.methods.contains(request.method))
             && conditions.scheme.is_none_or(|scheme| scheme == request.scheme)
-            && meets_conditions(conditions, request.headers, request.query)
+            && (conditions.headers.iter())
+                .all(|it| is_unknown(&it.name) || matches_header(it, request.headers))
+            && conditions.query.iter().all(|it| matches_query(it, request.query))
             && match &conditions.path {
                 PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Start(_) => true,
                 PathMatch::Regex(pattern) => pattern.matches(request.path.as_bytes()),

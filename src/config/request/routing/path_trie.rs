@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::PathMatch;
 
-use super::candidate::{MatchCandidate, MatchInput};
+use super::candidate::MatchCandidate;
 
-/// A path index. It stores indexes into a candidate list that is passed to every call. Clones share unchanged nodes.
+/// A path index. It stores indexes into a candidate list that the router owns. Clones share unchanged nodes.
 #[derive(Clone, Default)]
 pub(super) struct PathTrie {
     root: TrieNode,
@@ -29,12 +29,11 @@ struct TrieNode {
     partial_segments: Vec<(Arc<str>, Vec<usize>)>,
 }
 
-/// One lookup: a request and the candidates that it is tested against.
+/// One lookup: the path of a request, and the test of its other conditions.
 struct Search<'s, F> {
-    candidates: &'s [MatchCandidate],
     regex_matches: &'s [usize],
-    request: &'s MatchInput<'s>,
-    is_eligible: F,
+    path: &'s str,
+    is_match: F,
 }
 
 impl PathTrie {
@@ -59,21 +58,15 @@ impl PathTrie {
         indexes.insert(at, index);
     }
 
-    /// Returns the index of the matching candidate with the highest precedence, among those that are eligible.
+    /// Returns the index of the candidate for `path` with the highest precedence, among those that `is_match` accepts.
     #[inline]
-    pub(super) fn find(
-        &self,
-        candidates: &[MatchCandidate],
-        request: &MatchInput<'_>,
-        is_eligible: impl Fn(&MatchCandidate) -> bool,
-    ) -> Option<usize> {
+    pub(super) fn find(&self, path: &str, is_match: impl Fn(usize) -> bool) -> Option<usize> {
         let search = Search {
-            candidates,
             regex_matches: &self.regex_matches,
-            request,
-            is_eligible,
+            path,
+            is_match,
         };
-        search.descend(&self.root, segments(request.path))
+        search.descend(&self.root, segments(path))
     }
 
     /// Returns whether paths under `directory` could match different routes. `directory` has no trailing slash.
@@ -125,7 +118,7 @@ impl PathTrie {
     }
 }
 
-impl<F: Fn(&MatchCandidate) -> bool> Search<'_, F> {
+impl<F: Fn(usize) -> bool> Search<'_, F> {
     /// Returns the best match at or below `node` along the request's path: an exact path, then a regular expression, then the
     /// longest prefix.
     #[inline]
@@ -140,7 +133,7 @@ impl<F: Fn(&MatchCandidate) -> bool> Search<'_, F> {
             },
         };
         let partial = || {
-            node.partial_matches(self.request.path)
+            node.partial_matches(self.path)
                 .find_map(|indexes| self.first_match(indexes))
         };
         deeper
@@ -150,8 +143,7 @@ impl<F: Fn(&MatchCandidate) -> bool> Search<'_, F> {
 
     #[inline]
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
-        let is_match = |index: &usize| matches!(self.candidates.get(*index), Some(one) if (self.is_eligible)(one) && one.matches(self.request));
-        indexes.iter().copied().find(is_match)
+        indexes.iter().copied().find(|index| (self.is_match)(*index))
     }
 }
 

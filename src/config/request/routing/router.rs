@@ -13,11 +13,13 @@
 //! Each listener has an index of only the matches that apply to it. The entries of routes that apply to every listener are
 //! shared.
 
+use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
+use http::HeaderName;
 use smallvec::{SmallVec, smallvec};
 
 use super::candidate::{MatchCandidate, MatchInput};
@@ -148,7 +150,41 @@ impl Router {
         request: &MatchInput<'_>,
         is_eligible: impl Fn(&MatchCandidate) -> bool,
     ) -> Option<&MatchCandidate> {
-        let find = |table: &PathTrie| table.find(&self.candidates, request, &is_eligible);
+        self.find_first(request, |index| {
+            let candidate = &self.candidates[index];
+            is_eligible(candidate) && candidate.matches(request)
+        })
+    }
+
+    /// Returns the matches that `request` can have only through the headers that it will send with values that are still unknown,
+    /// in order of precedence.
+    pub fn find_by_unknown_headers(
+        &self,
+        request: &MatchInput<'_>,
+        is_unknown: impl Fn(&HeaderName) -> bool + Copy,
+    ) -> Vec<&MatchCandidate> {
+        let found = RefCell::new(Vec::new());
+        self.find_first(request, |index| {
+            let candidate = &self.candidates[index];
+            if !candidate.may_match(request, is_unknown) {
+                return false;
+            }
+            if candidate.conditions.headers.iter().any(|it| is_unknown(&it.name)) {
+                found.borrow_mut().push(candidate);
+            }
+            !candidate.depends_on_value(is_unknown)
+        });
+        found.into_inner()
+    }
+
+    /// Offers `is_match` the index of each match for the listener, host and path of `request`, in order of precedence.
+    #[inline]
+    fn find_first(
+        &self,
+        request: &MatchInput<'_>,
+        is_match: impl Fn(usize) -> bool,
+    ) -> Option<&MatchCandidate> {
+        let find = |table: &PathTrie| table.find(request.path, &is_match);
         let ListenerRoutes(ranks) = &**self.routes_by_listener.get(request.listener_index)?;
         let mut ranks = ranks.iter();
         self.candidates
@@ -161,7 +197,8 @@ impl Router {
         let ranks = self.routes_by_listener.get(request.listener_index).into_iter();
         let found = ranks.flat_map(|index| &index.0).find_map(|(_, hosts)| {
             hosts.find_by_host(request.host, |table| {
-                let best = &self.candidates[table.find(&self.candidates, request, |_| true)?];
+                let best = table.find(request.path, |index| self.candidates[index].matches(request))?;
+                let best = &self.candidates[best];
                 let mut all: SmallVec<[_; 2]> = smallvec![best];
                 let peers = self
                     .is_folded

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use http::Method;
+use http::{HeaderName, Method};
 use smallvec::SmallVec;
 use weir_config::request::path::{
     PathComparison, PathSyntax, RequestPath, decode_text, toggle_trailing_slash,
@@ -63,7 +63,7 @@ impl<'c> RouteTable<'c> {
         request: &MatchInput<'_>,
     ) -> Result<Readings<'c>, AmbiguousPath> {
         let syntaxes = path.syntaxes();
-        if request.path.len() > LONG_PATH_BYTES && syntaxes.len() > LONG_PATH_SYNTAXES_MAX {
+        if is_too_costly(request.path, syntaxes.len()) {
             return Err(AmbiguousPath);
         }
         let mut all = self.compare(PathSyntax::LITERAL, request);
@@ -102,6 +102,33 @@ impl<'c> RouteTable<'c> {
             all.extend(found);
         }
         Ok(all)
+    }
+
+    /// Returns the results of [`Router::find_by_unknown_headers`] for all readings of `path`, starting with the literal one.
+    pub(crate) fn find_by_unknown_headers(
+        self,
+        path: &RequestPath<'_>,
+        request: &MatchInput<'_>,
+        is_unknown: impl Fn(&HeaderName) -> bool + Copy,
+    ) -> Vec<&'c MatchCandidate> {
+        let mut found = self.router.find_by_unknown_headers(request, is_unknown);
+        let syntaxes = path.syntaxes();
+        if !self.index.may_have_readings(path) || is_too_costly(request.path, syntaxes.len()) {
+            return found;
+        }
+        for syntax in std::iter::once(PathSyntax::LITERAL).chain(syntaxes) {
+            let read = syntax.read(request.path);
+            for table in &self.index.tables {
+                let router = table.router.as_deref().unwrap_or(self.router);
+                let folded = table.comparison.fold(&read);
+                let toggled = toggle_trailing_slash(&folded).filter(|_| self.index.is_tolerant);
+                for path in [&*folded].into_iter().chain(toggled.as_deref()) {
+                    found
+                        .extend(router.find_by_unknown_headers(&MatchInput { path, ..*request }, is_unknown));
+                }
+            }
+        }
+        found
     }
 
     /// Looks up `request`, whose path has been read with `syntax`, under each comparison.
@@ -216,6 +243,10 @@ impl Reading<'_> {
     fn exposes_path(&self) -> bool {
         self.spelling != Spelling::Tolerated
     }
+}
+
+fn is_too_costly(path: &str, syntax_count: usize) -> bool {
+    path.len() > LONG_PATH_BYTES && syntax_count > LONG_PATH_SYNTAXES_MAX
 }
 
 /// Splits `path` after the last segment that has a parameter in the route's path condition `matched`.

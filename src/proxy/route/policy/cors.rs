@@ -57,14 +57,27 @@ impl Cors {
         self.lists_all_headers
     }
 
-    /// Returns whether these settings allow `method` wherever the answer of `other` to the preflight `request` would.
-    pub(crate) fn allows_as_much_as(&self, other: &Self, method: &Method, request: &HeaderMap) -> bool {
-        let allows_origin = |cors: &Self| match &cors.config.origins {
+    /// Returns whether these settings allow the origin of `request`.
+    pub(crate) fn allows_origin(&self, request: &HeaderMap) -> bool {
+        match &self.config.origins {
             Origins::These(allowed) => request
                 .get(ORIGIN)
                 .is_some_and(|it| allowed.iter().any(|one| matches_origin(one, it))),
             Origins::Any => true,
-        };
+        }
+    }
+
+    pub(crate) fn allows_method(&self, method: &Method) -> bool {
+        !self.lists_methods || self.config.methods.contains(method) || SAFELISTED_METHODS.contains(method)
+    }
+
+    /// Returns the methods that the settings name.
+    pub(crate) fn methods(&self) -> &[Method] {
+        &self.config.methods
+    }
+
+    /// Returns whether these settings allow `method` wherever the answer of `other` to the preflight `request` would.
+    pub(crate) fn allows_as_much_as(&self, other: &Self, method: &Method, request: &HeaderMap) -> bool {
         let allows_credentials =
             |cors: &Self| cors.config.credentials && matches!(cors.config.origins, Origins::These(_));
         let granted = other
@@ -78,12 +91,9 @@ impl Cors {
             .is_none_or(|(own, granted)| {
                 split_names(granted).all(|name| split_names(own).any(|it| it.eq_ignore_ascii_case(name)))
             });
-        let allows_method = !self.lists_methods
-            || self.config.methods.contains(method)
-            || SAFELISTED_METHODS.contains(method);
-        !allows_origin(other)
-            || (allows_origin(self)
-                && allows_method
+        !other.allows_origin(request)
+            || (self.allows_origin(request)
+                && self.allows_method(method)
                 && allows_headers
                 && (allows_credentials(self) || !allows_credentials(other)))
     }
@@ -183,7 +193,7 @@ fn matches_origin(condition: &OriginMatch, origin: &HeaderValue) -> bool {
     }
 }
 
-fn split_names(list: &HeaderValue) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn split_names(list: &HeaderValue) -> impl Iterator<Item = &[u8]> {
     let names = list.as_bytes().split(|byte| *byte == b',');
     names.map(<[u8]>::trim_ascii).filter(|name| !name.is_empty())
 }

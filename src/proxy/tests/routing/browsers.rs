@@ -101,6 +101,74 @@ async fn a_preflight_approves_only_what_the_route_of_each_method_allows() {
 }
 
 #[tokio::test]
+async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let route = |name: &str, conditions: &str, origin: &str| {
+        let cors = match origin {
+            "off" => "off".to_owned(),
+            "*" => "{max_age: 9s}".to_owned(),
+            _ => format!("{{origins: 'http://{origin}', max_age: 9s}}"),
+        };
+        format!("{{name: {name}, upstream: up, {conditions} cors: {cors}}},")
+    };
+    let second = route("v2", "path: /items, methods: [PUT], headers: {x-v: '2'},", "own");
+    let first = route(
+        "v1",
+        "path: /items, methods: [PUT], headers: {x-v: '1'},",
+        "other",
+    );
+    let (open, closed, own) = (
+        route("rest", "", "*"),
+        route("rest", "", "off"),
+        route("rest", "", "own"),
+    );
+    let answers = route("answers", "methods: [OPTIONS],", "own");
+    let by_value = route("grpc", "headers: {x-v: grpc},", "off");
+    let by_presence = route("internal", "headers: {x-v: {present: true}},", "off");
+    let listed = open.replace("max_age", "headers: [x-a, x-v], max_age");
+    // The last column is the lifetime of an approval.
+    for (routes, origin, method, headers, expected) in [
+        (&[&second][..], "own", "PUT", "x-a,X-V", Some("9")),
+        (&[&second], "own", "PUT", "x-a", None),
+        (&[&second], "other", "PUT", "x-v", None),
+        (&[&second, &own], "own", "PUT", "x-v", Some("9")),
+        (&[&second, &closed], "own", "PUT", "x-v", Some("0")),
+        (&[&second, &closed], "own", "PUT", "x-a", None),
+        (
+            &[&second, &answers, &route("rest", "", "other")],
+            "own",
+            "PUT",
+            "x-v",
+            Some("0"),
+        ),
+        (&[&second, &open], "other", "PUT", "x-v", None),
+        (&[&second, &open], "other", "PUT", "x-a", Some("9")),
+        (&[&second, &open], "other", "GET", "x-v", Some("0")),
+        (&[&second, &listed], "other", "PUT", "x-a", Some("0")),
+        (&[&second, &first], "own", "PUT", "x-v", Some("0")),
+        (&[&second, &first], "other", "PUT", "x-v", Some("0")),
+        (&[&second, &first, &open], "third", "PUT", "x-v", None),
+        (&[&by_value, &open], "other", "PUT", "x-v", Some("9")),
+        (&[&by_presence, &open], "other", "PUT", "x-v", None),
+    ] {
+        let routes: String = routes.iter().map(|route| route.as_str()).collect();
+        let yaml = format!("routing: {{tolerant_upstreams: true}}\nroutes: [{routes}]");
+        let gateway = Gateway::start(upstream.address, &yaml);
+        for path in ["/items", "/items;a", "/Items/"] {
+            let request = format!(
+                "OPTIONS {path} HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n\
+                 Access-Control-Request-Method: {method}\r\nAccess-Control-Request-Headers: {headers}\r\n\r\n"
+            );
+            let response = with_timeout(gateway.send_request(&request)).await;
+            let approved = response
+                .header("access-control-allow-origin")
+                .and(response.header("access-control-max-age"));
+            assert_eq!(approved.as_deref(), expected, "{yaml}\n{request}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn wildcards_become_names_for_requests_with_credentials() {
     let upstream = MockUpstream::spawn_echo().await;
     let gateway = Gateway::start(
