@@ -72,6 +72,14 @@ impl DirectResponse {
         }
     }
 
+    pub(crate) fn is_success(&self) -> bool {
+        self.status.is_success()
+    }
+
+    pub(crate) fn add_headers(&mut self, headers: HeaderMap) {
+        self.headers.extend(headers);
+    }
+
     /// Returns the target URL of a redirect.
     #[cfg(test)]
     pub(super) fn location(&self) -> Option<&str> {

@@ -87,7 +87,7 @@ fn try_admit<'c>(
     }
     if let Some(rules) = plan.quota_rules() {
         let body = quota::usage_json(authed, &subject, rules);
-        return Err(LocalReply::Route(Box::new(DirectResponse::private_json(body))));
+        return Err(route_reply(authed, Box::new(DirectResponse::private_json(body))));
     }
     if charges.is_empty() {
         return Ok(ControlFlow::Break(routed.action(destination)?));
@@ -160,11 +160,10 @@ fn resolve_forward_target<'c>(
     authed: &AuthenticatedRequest<'_, 'c>,
     step: RouteOutcome<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
-    if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
-        let headers = forward_auth_headers(authed);
-        return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));
-    }
     match step {
+        RouteOutcome::Forward(..) if authed.routed.context.is_forward_auth => {
+            Err(route_reply(authed, Box::default()))
+        }
         RouteOutcome::Forward(forwarding, path) => Ok(ForwardTarget {
             route: authed.routed.route,
             forwarding,
@@ -174,9 +173,18 @@ fn resolve_forward_target<'c>(
             caller: authed.caller.clone(),
             body: None,
         }),
-        RouteOutcome::Respond(reply) => Err(LocalReply::Route(reply)),
+        RouteOutcome::Respond(reply) => Err(route_reply(authed, reply)),
         RouteOutcome::Reject(status) => Err(Rejection::NoUpstream(status).into()),
     }
+}
+
+/// Returns the `response` of a route as a reply. Under forward auth, a 2xx response admits the request, and describes its client.
+/// The proxy relays any other response to that client.
+fn route_reply(authed: &AuthenticatedRequest<'_, '_>, mut response: Box<DirectResponse>) -> LocalReply {
+    if authed.routed.context.is_forward_auth && response.is_success() {
+        response.add_headers(forward_auth_headers(authed));
+    }
+    LocalReply::Route(response)
 }
 
 /// Returns the headers with which Weir would describe the client to an upstream. The proxy that sent the forward auth

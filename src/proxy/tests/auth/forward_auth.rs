@@ -64,6 +64,27 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
 }
 
 #[tokio::test]
+async fn every_admission_and_no_other_answer_names_the_consumer() {
+    let consumers = format!("consumers: [{{name: ann, keys: ['{API_KEY_HASH}']}}]\nall_routes: {{auth: on}}");
+    for (routes, status, consumer) in [
+        ("", 200, Some("ann")),
+        ("routes: [{name: a, respond: {status: 204}}]", 204, Some("ann")),
+        ("routes: [{name: a, respond: {status: 410}}]", 410, None),
+        (
+            "routes: [{name: a, redirect: {host: new.test, status: 308}}]",
+            308,
+            None,
+        ),
+    ] {
+        let gateway = start_gateway("127.0.0.1", &format!("{consumers}\n{routes}"));
+        let request = format_auth_subrequest("GET", "/", "X-Api-Key: secret\r\n");
+        let response = with_timeout(gateway.send_request(&request)).await;
+        let found = (response.status(), response.header("x-consumer-username"));
+        assert_eq!(found, (status, consumer.map(str::to_owned)), "{routes}");
+    }
+}
+
+#[tokio::test]
 async fn a_request_that_outlasts_the_timeout_gets_503_and_leaves_its_queue() {
     // With a place for one request, an abandoned one would cause 429.
     for (timeout, rate, expected) in [
