@@ -58,6 +58,7 @@ SURROUNDINGS = {
         "  - {name: guests, path_prefix: /guests, upstream: app, auth: {anonymous: guest}}\n"
         "  - {name: old, path_prefix: /old, redirect: {host: new.test, port: 81, status: 308}}\n"
         "  - {name: gone, path: /gone, query: {v: old}, respond: {status: 410}}\n"
+        "  - {name: insecure, path: /secure, scheme: http, respond: {status: 410}}\n"
         "  - {name: open, hosts: [open.test], upstream: app}\n"
         "  - {name: export, path: /export, upstream: app}\n",
         "rules:\n": "  - {name: export, route: export, rate: 60/hour, burst: 1, queue: {wait: 5m}}\n",
@@ -213,6 +214,7 @@ def run(report: Report, *, quick: bool) -> None:
         for front in fronts:
             limits(report, front, app)
             behind_cdn(report, front)
+            passes_on_the_scheme(report, front, app)
             with_cache(report, front)
             describes_the_client(report, front, app, (NODES[0], deployed.ports[HOP]))
             uploads_and_redirects(report, front, app)
@@ -287,6 +289,19 @@ def behind_cdn(report: Report, front: Front) -> None:
     visitors = [forged | {"X-Forwarded-For": f"192.0.2.1, {next(VISITORS)}"} for _ in range(2)]
     found = [logins(front.addresses[0], CDN, headers) for headers in visitors]
     report.equal(f"{front.name}: each visitor of a CDN gets the limit", found, [LIMITED] * 2)
+
+
+def passes_on_the_scheme(report: Report, front: Front, app: App) -> None:
+    """Weir answers 410 for `/secure` over plain HTTP. Only Traefik does not trust the range of the examples."""
+    balancer = CDN if front.name.startswith("traefik") else LOOPBACK
+    for label, source, claim, expected in (
+        ("a balancer that terminates TLS", balancer, {"X-Forwarded-Proto": "https"}, (200, ["https"])),
+        ("a balancer that names no scheme", balancer, {}, (410, ["http"])),
+        ("a client that claims https", next(CLIENTS), {"X-Forwarded-Proto": "https"}, (410, ["http"])),
+    ):
+        headers = claim | {"X-Forwarded-For": next(VISITORS)}
+        status, _ = (post(front.addresses[0], source, path, headers).status for path in ("/secure", "/public"))
+        report.equal(f"{front.name}: the scheme of {label}", (status, app.headers["x-forwarded-proto"]), expected)
 
 
 def with_cache(report: Report, front: Front) -> None:
