@@ -74,6 +74,8 @@ pub(crate) struct FinalDecision {
 pub(crate) struct CostHold {
     reservation: Option<Reservation>,
     decider: Decider,
+    /// Whether a response settles the cost, so that dropping the hold means that there was none.
+    awaits_response: bool,
 }
 
 impl Node {
@@ -282,12 +284,22 @@ impl Node {
     }
 }
 
+impl FinalDecision {
+    /// Declares that a response will settle the cost.
+    pub(crate) fn expect_response(&mut self) {
+        if let Some(hold) = &mut self.cost_hold {
+            hold.awaits_response = true;
+        }
+    }
+}
+
 impl CostHold {
     /// Holds the hits that `decision` has counted for `charges`.
     pub(crate) fn new(node: &Node, charges: &[Charge], decision: &Decision, now: UnixMillis) -> Box<Self> {
         Box::new(Self {
             reservation: Some(node.decider.hold(charges, charges, decision, now)),
             decider: node.decider.clone(),
+            awaits_response: false,
         })
     }
 
@@ -303,6 +315,9 @@ impl CostHold {
 
 impl Drop for CostHold {
     fn drop(&mut self) {
+        if let Some(reservation) = self.reservation.as_mut().filter(|_| self.awaits_response) {
+            reservation.mark_unanswered(&self.decider.limiter().rules());
+        }
         self.settle(&mut [], |_, hits| hits.get().into());
     }
 }

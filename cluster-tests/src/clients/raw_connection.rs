@@ -64,6 +64,13 @@ impl RawConnection {
         self.read_status().await
     }
 
+    /// Gives up on the response, and waits until the server has closed the connection.
+    pub async fn abandon(mut self) {
+        // An error means that the connection has ended already.
+        let _ = self.0.shutdown().await;
+        let _ = self.0.read_to_end(&mut Vec::new()).await;
+    }
+
     async fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         match self.0.read_line(&mut line).await? {

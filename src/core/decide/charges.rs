@@ -43,19 +43,23 @@ impl Limiter {
     pub fn billed_charges(&self, charges: &[Charge]) -> SmallVec<[Charge; 4]> {
         let table = self.table();
         let bill_of = |charge: &Charge| table.meter(charge.rule).map(|meter| &meter.bill);
-        // Costs that depend on the request or the response in different ways cannot be compared, and one of them may be zero.
-        let pricing_of = |charge: &Charge| table.rules.get(charge.rule).map(|rule| &rule.options.hits);
         let mut billed: SmallVec<[Charge; 4]> = SmallVec::new();
         for charge in charges.iter().filter(|charge| bill_of(charge).is_some()) {
-            let is_same_bill =
-                |known: &Charge| bill_of(known) == bill_of(charge) && pricing_of(known) == pricing_of(charge);
-            match billed.iter_mut().find(|known| is_same_bill(known)) {
+            match billed.iter_mut().find(|known| bill_of(known) == bill_of(charge)) {
                 Some(known) if known.hits < charge.hits => *known = *charge,
                 Some(_) => {}
                 None => billed.push(*charge),
             }
         }
         billed
+    }
+
+    /// Returns whether usage reports count only one of the two charges, if a request has both.
+    #[must_use]
+    pub fn is_same_bill(&self, one: &Charge, other: &Charge) -> bool {
+        let table = self.table();
+        let meters = table.meter(one.rule).zip(table.meter(other.rule));
+        meters.is_some_and(|(one, other)| one.bill == other.bill)
     }
 }
 

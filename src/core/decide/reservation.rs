@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use weir_rules::{CompanionKind, Hits, KeyHash, RowKey, RuleId, SyncMode, UnixMillis};
 
 use super::decision::{Charge, WindowState};
+use super::rules::active::Rules;
 use super::window_check::WindowCheck;
 use crate::clients::RequestTally;
 use crate::counters::Counters;
@@ -128,6 +129,20 @@ impl Reservation {
         for hold in &mut self.holds {
             if let HoldTarget::Bucket(bucket) = hold.target {
                 hold.limit = hold.limit.min(bucket.shape.capacity.max(confirmed_cost));
+            }
+        }
+    }
+
+    /// Keeps the request out of the usage reports of rules that count only some statuses, because it has no response. Their limits
+    /// still count it, or a client could start work for free by disconnecting.
+    #[doc(hidden)]
+    pub fn mark_unanswered(&mut self, rules: &Rules) {
+        for hold in &mut self.holds {
+            let rule = rules.get(hold.charge.rule);
+            if matches!(hold.target, HoldTarget::UsageMeter(..))
+                && rule.is_some_and(|rule| rule.options.hits.has_status_filter())
+            {
+                hold.limit = 0;
             }
         }
     }

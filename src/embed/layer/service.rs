@@ -196,7 +196,8 @@ impl<S> RateLimit<S> {
         };
         let state = match self.layer.node.try_decide(&charges) {
             Err(_) => return undecided(StatusCode::SERVICE_UNAVAILABLE, "the rate limiter has stopped"),
-            Ok(DecisionAttempt::Decided(verdict)) => {
+            Ok(DecisionAttempt::Decided(mut verdict)) => {
+                verdict.expect_response();
                 if let Some(response) =
                     self.layer
                         .denial_response(&verdict.decision, &charges, &parts, handler)
@@ -216,6 +217,7 @@ impl<S> RateLimit<S> {
                 let (policy, handler) = (Arc::clone(&self.layer), handler.clone());
                 let future = Box::pin(async move {
                     let mut verdict = policy.node.finish_decision(&charges, *wait).await;
+                    verdict.expect_response();
                     if let Some(response) =
                         policy.denial_response(&verdict.decision, &charges, &parts, &handler)
                     {

@@ -5,7 +5,8 @@
 //! traffic on three nodes. Odd seeds add a partition, crashes and stops of all nodes. `WEIR_SEED` selects the first seed, and
 //! `WEIR_SCHEDULES` the number of seeds.
 //!
-//! A header, the path or the query selects each plan, and requests are spelled so that their readings select several.
+//! A header, the path or the query selects each plan, and requests are spelled so that their readings select several. The same goes
+//! for the rules of a `one_of` group, whose `hits` differ. Some clients disconnect before the response.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,7 +31,7 @@ const WINDOW_LENGTH: Duration = Duration::from_secs(6);
 const REPORT_INCOMPLETE_GRACE_MS: u64 = 2_000;
 const CLIENTS: [&str; 5] = ["ann", "bob", "cy", "dee", "eve"];
 const PLANS: [&str; 3] = ["free", "pro", "top"];
-/// The settings of every reported rule. All of them therefore count the same requests.
+/// The settings of every reported rule. All of them therefore apply to the same requests.
 const REPORTED: &str = "by: 'header:x-client', report: true, exempt: 'header:x-plan=visitor'";
 const MAX_KEYS: usize = 1_024;
 
@@ -60,6 +61,8 @@ struct Request {
     ended_at_ms: Option<u64>,
     /// False while the request is in flight, and if its node crashed, possibly between admitting and forwarding it.
     is_answered: bool,
+    /// Whether the client disconnects long before the upstream would respond.
+    is_abandoned: bool,
 }
 
 impl Request {
@@ -96,6 +99,7 @@ async fn send_requests_forever(
         let Ok(mut connection) = RawConnection::open(address).await else {
             continue;
         };
+        let is_abandoned = random.random_bool(0.05);
         let index = {
             let mut requests = requests.lock().expect("no holder panics");
             let (client, sent) = (CLIENTS[at], clock::now_unix_ms());
@@ -106,20 +110,38 @@ async fn send_requests_forever(
                 node: node.clone(),
                 ended_at_ms: None,
                 is_answered: false,
+                is_abandoned,
             });
             requests.len() - 1
         };
-        let delay = if random.random_bool(0.01) { 3_000 } else { 0 };
+        let delay = match is_abandoned {
+            true => 3_600_000,
+            false if random.random_bool(0.01) => 3_000,
+            false => 0,
+        };
         let headers = format!(
             "{REQUEST_ID_HEADER}: {number}\r\nx-plan: {plan}\r\n{RESPONSE_DELAY_HEADER}: {delay}\r\n"
         );
-        let status = connection
-            .get(&random_target(&mut random, plan), CLIENTS[at], &headers)
-            .await;
+        let target = random_target(&mut random, plan);
+        let mut arrival_ms = None;
+        let arrival = async {
+            while arrival_ms.is_none() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+                arrival_ms = arrivals.take_arrival_ms(number);
+            }
+        };
+        let is_answered = tokio::select! {
+            status = connection.get(&target, CLIENTS[at], &headers) => status.is_ok(),
+            () = arrival, if is_abandoned => {
+                // The node closes the connection after it has settled the request.
+                connection.abandon().await;
+                false
+            }
+        };
         let request = &mut requests.lock().expect("no holder panics")[index];
-        request.upstream_arrival_ms = arrivals.take_arrival_ms(number);
+        request.upstream_arrival_ms = arrival_ms.or(arrivals.take_arrival_ms(number));
         request.ended_at_ms = Some(clock::now_unix_ms());
-        request.is_answered = status.is_ok();
+        request.is_answered = is_answered;
     }
 }
 
@@ -160,6 +182,15 @@ fn random_plans_config(random: &mut StdRng, has_snapshots: bool) -> String {
         tiers.push(format!("{{name: {plan}{suffix}, {selector}, {limits}}}"));
     }
     let [pro, top] = ["pro", "top"].map(|plan| random_selector(random, plan));
+    // Each of these costs 1 for a response of the upstream, and nothing without one.
+    let [first, second] = [(); 2].map(|()| {
+        let hits = [
+            "statuses: 2xx",
+            "statuses: 200, by_method: {POST: 5}",
+            "statuses: 2xx, response_header: x-cost",
+        ];
+        format!("{{{}}}", hits[random.random_range(0..hits.len())])
+    });
     format!(
         "
 routing: {{tolerant_upstreams: true}}
@@ -168,6 +199,8 @@ rules:
   - {{name: held, {REPORTED}, mode: gossip, windows: 9000/6s, hits: {{statuses: 2xx}}, overrides: [
       {{name: pro, {pro}, windows: 8000/6s, counters: shared}},
       {{name: top, {top}, windows: 8000/6s}}]}}
+  - {{name: first, one_of: group, {REPORTED}, mode: gossip, windows: 9000/6s, {pro}, hits: {first}}}
+  - {{name: second, one_of: group, {REPORTED}, mode: gossip, windows: 9000/6s, hits: {second}}}
   - {{name: switched, {REPORTED}, windows: 9000/6s}}
   - {{name: monthly, {REPORTED}, mode: gossip, windows: 900000/month, overrides: [
       {{name: pro, {pro}, windows: 900000/month-from-10}},
@@ -318,6 +351,7 @@ impl Run {
                 self.check_usage_export(at, rule, "current").await;
                 self.check_usage_export(at, rule, "previous").await;
             }
+            self.check_group_exports(at).await;
             // The bills of all billing days together have each request once. None of them starts within a day.
             let began = clock::now_unix_ms();
             let page = self.cluster.nodes[at]
@@ -325,7 +359,27 @@ impl Run {
                 .await
                 .expect("an export");
             let today = Window::current(Duration::from_secs(86_400)).start_ms;
-            self.assert_usage(&page, today..began, 0..u64::MAX);
+            self.assert_usage("monthly", &page, today..began, 0..u64::MAX);
+        }
+    }
+
+    /// Compares the sum of the exports of the group's rules with the upstream's count.
+    async fn check_group_exports(&self, at: usize) {
+        let (mut page, window, began) = self.fetch_export(at, "first", "current").await;
+        let (other, other_window, _) = self.fetch_export(at, "second", "current").await;
+        if other_window.start_ms == window.start_ms {
+            for list in ["usage", "gaps"] {
+                let both = [&page, &other].into_iter().filter_map(|it| it[list].as_array());
+                page[list] = both.flatten().cloned().collect();
+            }
+            page["complete"] = (page["complete"] == true && other["complete"] == true).into();
+            let end = window.next().start_ms;
+            self.assert_usage(
+                "group",
+                &page,
+                window.start_ms..end.min(began),
+                window.start_ms..end,
+            );
         }
     }
 
@@ -351,10 +405,10 @@ impl Run {
         self.cluster.await_formed().await;
     }
 
-    /// Compares an export of the node `at` with the upstream's count.
-    async fn check_usage_export(&mut self, at: usize, rule: &str, which: &str) {
+    /// Returns an export of the node `at`, its window, and the time at which it was requested.
+    async fn fetch_export(&self, at: usize, rule: &str, which: &str) -> (Value, Window, u64) {
         let node = &self.cluster.nodes[at];
-        let (page, window, began) = wait_until("an export has the peers' counts", DEADLINE, async || {
+        wait_until("an export has the peers' counts", DEADLINE, async || {
             let (began, mut window) = (clock::now_unix_ms(), Window::current(WINDOW_LENGTH));
             let page = node
                 .fetch_admin_json(&format!("/v1/usage?rule={rule}&period=6s&window={which}"))
@@ -366,9 +420,14 @@ impl Run {
             window.start_ms -= if which == "previous" { window.length_ms } else { 0 };
             Ok((page, window, began))
         })
-        .await;
+        .await
+    }
+
+    /// Compares an export of the node `at` with the upstream's count.
+    async fn check_usage_export(&mut self, at: usize, rule: &str, which: &str) {
+        let (page, window, began) = self.fetch_export(at, rule, which).await;
         let end = window.next().start_ms;
-        self.assert_usage(&page, window.start_ms..end.min(began), window.start_ms..end);
+        self.assert_usage(rule, &page, window.start_ms..end.min(began), window.start_ms..end);
         if page["complete"] == true {
             self.export_counts_by_outcome[0] += 1;
             self.export_counts_by_outcome[1] += u32::from(which == "previous");
@@ -394,7 +453,7 @@ impl Run {
 
     /// Asserts that `page` has all requests that were served within the `required` time and outside its gaps, and only requests
     /// that touch the `allowed` time.
-    fn assert_usage(&self, page: &Value, required: Range<u64>, allowed: Range<u64>) {
+    fn assert_usage(&self, rule: &str, page: &Value, required: Range<u64>, allowed: Range<u64>) {
         let gaps = page["gaps"].as_array().expect("a list");
         assert_eq!(page["complete"], gaps.is_empty());
         let mut exported = BTreeMap::<&str, u64>::new();
@@ -404,12 +463,14 @@ impl Run {
                 .or_default() += row["used"].as_u64().unwrap_or_default();
         }
         let requests = self.requests.lock().expect("no holder panics");
+        let bills_only_successes = ["held", "group"].contains(&rule);
         for client in CLIENTS {
             let mut least = 0;
             let mut most = 0;
             for it in requests
                 .iter()
                 .filter(|it| it.client == client && it.sent_at_ms < allowed.end)
+                .filter(|it| !(it.is_abandoned && bills_only_successes))
             {
                 let is_required = it.sent_at_ms >= required.start
                     && it.upstream_arrival_ms.is_some_and(|at| at < required.end);
@@ -424,7 +485,7 @@ impl Run {
             let used = exported.remove(client).unwrap_or(0);
             assert!(
                 (least..=most).contains(&used),
-                "{client} has {used}, but got {least} to {most} in {required:?}: {page}\n{}",
+                "{client} has {used} under {rule}, but got {least} to {most} in {required:?}: {page}\n{}",
                 self.step_log.join("\n")
             );
         }

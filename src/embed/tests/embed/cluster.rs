@@ -1,6 +1,7 @@
 //! One limit across several nodes, embedded and gateway.
 
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster_tests::cluster::await_peers;
@@ -9,7 +10,9 @@ use cluster_tests::http_client::{CLIENT_IDENTITY_HEADER, fetch};
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tower::{Layer as _, ServiceExt as _};
 use weir_embed::{Builder, Problem, RateLimiter};
 
 use crate::layer::{build_layer, send_request};
@@ -213,6 +216,40 @@ async fn start_gateway_and_application() -> (Cluster, RateLimiter) {
     wait_for_peers(&limiter, 1).await;
     await_peers(&cluster.nodes[0], &["app"]).await;
     (cluster, limiter)
+}
+
+#[tokio::test]
+async fn a_layer_bills_no_status_for_an_abandoned_request_and_keeps_its_hold() {
+    let rules = "rules: [{name: r, by: all, windows: 2/year, report: true, hits: {statuses: 2xx}}]";
+    let gateway = Cluster::with_limit(1).without_rate_limit().node_count(1);
+    let cluster = gateway.config_yaml(rules).start().await;
+    let builder = loopback_node_builder("app").config(rules);
+    let limiter = builder
+        .seeds([cluster.nodes[0].gossip_address()])
+        .start()
+        .await
+        .unwrap();
+    wait_for_peers(&limiter, 1).await;
+    let layer = build_layer(&limiter, &["r"]);
+    let called = Arc::new(Notify::new());
+    let notifier = Arc::clone(&called);
+    let hanging = tower::service_fn(move |_| {
+        notifier.notify_one();
+        std::future::pending::<Result<http::Response<String>, std::convert::Infallible>>()
+    });
+    tokio::select! {
+        response = layer.layer(hanging).oneshot(http::Request::new(())) => panic!("{response:?}"),
+        () = called.notified() => {}
+    }
+    for status in [200, 429] {
+        assert_eq!(send_request(&layer, &[]).await.status(), status);
+    }
+    limiter.shutdown().await.unwrap();
+    let page = cluster.nodes[0]
+        .fetch_admin_json("/v1/usage?rule=r")
+        .await
+        .unwrap();
+    assert_eq!(page["usage"][0]["used"], 1, "{page}");
 }
 
 /// Sets `limits` on the rule `default` through a gateway node, and waits until the application's decisions report `limit`.

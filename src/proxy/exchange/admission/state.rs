@@ -28,7 +28,7 @@ use crate::protocol::body::InboundBody;
 use crate::protocol::headers::writer::HeaderWriter;
 use crate::rate_limit::body::BodyFields;
 use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs, RuleDenial};
-use crate::rate_limit::metering::{Estimate, ExchangeEnd, ResponseCostMeter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, GroupBills, ResponseCostMeter};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Denial, LimitDecision, RateLimitIdentity};
 use crate::upstream::UpstreamError;
@@ -46,6 +46,7 @@ pub(crate) struct RateLimitState<'c> {
     /// The reservations for rules whose cost depends on the response's status or headers.
     holds: Vec<HeldHits>,
     deferred_charges: Option<Box<DeferredCharges>>,
+    group_bills: Option<Rc<GroupBills>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
     pub(crate) usage_meter: Option<Box<ResponseCostMeter>>,
     /// The cost under each rule without `hits.usage`. Fixed costs are recorded only if they are logged.
@@ -199,7 +200,10 @@ impl<'c> RateLimitState<'c> {
         let (mut enforced, mut shadows) = (Charges::new(), Charges::new());
         let shared = context.shared();
         // The charges for usage reports, which no limit caps.
-        let mut metered = shared.limiter().billed_charges(charges);
+        let families = shared.rules.families(charges);
+        let mut metered: Charges = families
+            .flat_map(|family| shared.limiter().billed_charges(family))
+            .collect();
         // Use the limiter's rules, which include runtime overrides, because the cost is capped at the current limit.
         let (rules, now) = (shared.limiter().rules(), wall_clock());
         for charge in charges {
@@ -225,6 +229,7 @@ impl<'c> RateLimitState<'c> {
                 enforced.push(charge);
             }
         }
+        let candidates = GroupBills::extract_candidates(shared.decider(), &mut metered);
         let deferred = DeferredCharges::extract_deferrable(shared, [&mut enforced, &mut shadows]);
         let mut decision = check(context, &enforced, &mut self.slots, now).await;
         if decision.outcome == Outcome::Admitted {
@@ -243,6 +248,13 @@ impl<'c> RateLimitState<'c> {
                     }));
                 deferred.billed = metered;
                 self.deferred_charges = Some(deferred);
+            }
+            if !candidates.is_empty() {
+                let bills = GroupBills::open(shared.decider(), &candidates, &decision, now);
+                if let Some(meter) = &mut self.usage_meter {
+                    meter.group_bills = Some(Rc::clone(&bills));
+                }
+                self.group_bills = Some(bills);
             }
         }
         decision
@@ -288,7 +300,7 @@ impl<'c> RateLimitState<'c> {
 
     /// Returns whether a cost depends on the status or the headers of the response.
     pub(crate) fn needs_response_headers(&self) -> bool {
-        !self.holds.is_empty() || self.deferred_charges.is_some()
+        !self.holds.is_empty() || self.deferred_charges.is_some() || self.group_bills.is_some()
     }
 
     /// Counts the charges of a shadow rule and its tiers. Returns whether the client's name must be recorded.
@@ -411,7 +423,7 @@ impl<'c> RateLimitState<'c> {
     /// Counts the costs of a request whose client disconnected before the response.
     #[cold]
     pub(crate) fn count_costs_on_disconnect(&mut self, context: &RequestContext<'c>) {
-        if !self.holds.is_empty() {
+        if !self.holds.is_empty() || self.group_bills.is_some() {
             self.settle_holds(context, None);
         }
         if let Some(meter) = &mut self.usage_meter {
@@ -433,7 +445,7 @@ impl<'c> RateLimitState<'c> {
         }
     }
 
-    /// Settles the reserved and deferred costs. Without a `response`, each reservation is charged in full.
+    /// Settles the reserved and deferred costs. Without a `response`, each limit keeps its hold.
     fn settle_holds(&mut self, context: &RequestContext<'c>, response: Option<(StatusCode, &HeaderMap)>) {
         let (shared, worker) = (context.shared(), context.connection.worker().index());
         for cost in &mut self.costs {
@@ -448,7 +460,10 @@ impl<'c> RateLimitState<'c> {
             }
         }
         let mut action = SyncAction::No;
-        for held in self.holds.drain(..) {
+        for mut held in self.holds.drain(..) {
+            if response.is_none() {
+                held.reservation.mark_unanswered(&shared.rules);
+            }
             let windows = self.decision.as_mut().filter(|_| held.is_enforced);
             let windows = windows.map_or(&mut [][..], |decision| decision.windows.as_mut_slice());
             let settled = shared.limiter().settle(held.reservation, windows, |rule, hits| {
@@ -465,6 +480,9 @@ impl<'c> RateLimitState<'c> {
                 found.map_or(0, |cost| cost.charged_hits)
             };
             action = action.max(deferred.count_final_costs(shared, &mut decision.windows, cost));
+        }
+        if let Some(bills) = self.group_bills.take() {
+            bills.set_costs(|charge| billed_cost(shared, charge, response));
         }
         if let Some(announcement) = shared.decider().start_gossip_flush(action) {
             self.pending_count_announcement = Some(announcement);
@@ -585,6 +603,21 @@ impl<'c> RateLimitState<'c> {
     pub(crate) fn shadow_denying_rules(&self, shared: &ProxyShared) -> Vec<String> {
         let indices = self.shadow_denying_rules.iter();
         indices.map(|index| rule_name(shared, *index)).collect()
+    }
+}
+
+/// Returns what the rule of `charge` bills for `response`, or for the lack of one. Returns `None` if the response body decides.
+fn billed_cost(
+    shared: &ProxyShared,
+    charge: &Charge,
+    response: Option<(StatusCode, &HeaderMap)>,
+) -> Option<u64> {
+    let hits = &shared.rules.get(charge.rule)?.options.hits;
+    match response {
+        _ if shared.metering.reads_llm_usage(charge.rule) => None,
+        Some((status, headers)) => Some(hits.by_response(charge.hits, status, headers)),
+        None if hits.has_status_filter() || shared.deferred_cost_rules.contains(&charge.rule) => Some(0),
+        None => Some(charge.hits.get().into()),
     }
 }
 

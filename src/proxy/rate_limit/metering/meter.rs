@@ -12,8 +12,8 @@ use weir_core::decide::{Charge, Reservation, SyncAction};
 use weir_node::admission::Slots;
 use weir_telemetry::clock::wall_clock;
 
-use super::MeteredRules;
 use super::metrics::Estimate;
+use super::{GroupBills, MeteredRules};
 use crate::protocol::body::RequestBody;
 use crate::rate_limit::usage::{PromptEstimator, UsageEventFilter, UsageScanner};
 use crate::telemetry::access_log::{AccessEntry, LlmUsage};
@@ -42,6 +42,8 @@ pub(crate) struct ResponseCostMeter {
     is_response_compressed: bool,
     /// The charges of a call to a free endpoint, which hold nothing.
     free_charges: Vec<Charge>,
+    /// The bills that wait for this meter's costs.
+    pub(crate) group_bills: Option<Rc<GroupBills>>,
     scanner: UsageScanner,
     /// Removes the usage event from the response stream. Set if Weir requested the event and the client did not.
     filter: Option<Box<UsageEventFilter>>,
@@ -67,6 +69,7 @@ impl ResponseCostMeter {
             status: None,
             is_response_compressed: false,
             free_charges: Vec::new(),
+            group_bills: None,
             scanner: UsageScanner::default(),
             filter: None,
             charged_tokens: None,
@@ -186,6 +189,9 @@ impl ResponseCostMeter {
                     counts.record_unreadable_cost();
                 }
             }
+        }
+        if let Some(bills) = self.group_bills.take() {
+            bills.set_costs(|billed| Some(self.charges.iter().find(|it| it.rule_index == billed.rule)?.hits));
         }
         drop(decider.start_gossip_flush(urgency));
     }

@@ -1,8 +1,10 @@
 //! Costs that a response reports, in a header or as the token usage in its body.
 //!
 //! - `meter`: follows one request under rules with `hits.usage`.
+//! - `group_bills`: bills a request once if it selects several rules of a group.
 //! - `metrics`: counts reported and estimated costs.
 
+mod group_bills;
 mod meter;
 mod metrics;
 
@@ -14,6 +16,7 @@ use weir_core::TokenCost;
 use weir_core::decide::Rules;
 use weir_node::{Decider, Sharded};
 
+pub(crate) use group_bills::GroupBills;
 pub(crate) use meter::{ExchangeEnd, ResponseCostMeter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
