@@ -171,6 +171,9 @@ impl ResponseCostMeter {
             let token_cost = rule.token_cost.as_ref();
             let (cost, unpriced) =
                 token_cost.map_or((0, None), |usage| usage.hits_and_unpriced_model(&parts));
+            // Only a price depends on how the total divides into input and output.
+            let is_total_final = observed.has_final_total(ending == ExchangeEnd::Complete);
+            let estimate = estimate.filter(|_| !is_total_final || token_cost.is_some_and(|it| it.is_money()));
             // An estimated cost is never less than the hits that were counted provisionally.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             if let Some(usage) = token_cost.filter(|_| estimate.is_some()) {
@@ -234,6 +237,11 @@ impl ResponseCostMeter {
         let observed = self.scanner.observed();
         if let Some(tokens) = observed.reported_tokens(ending == ExchangeEnd::Complete) {
             return (tokens, None);
+        }
+        if observed.has_final_total(ending == ExchangeEnd::Complete)
+            && let Some(tokens) = observed.split_total(self.prompt.borrow().tokens())
+        {
+            return (tokens, Some(Estimate::Missing));
         }
         let reason = match (ending, self.status) {
             _ if !self.free_charges.is_empty() && observed.text_bytes == 0 => {

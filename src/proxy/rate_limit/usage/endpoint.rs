@@ -27,7 +27,13 @@ const ENDPOINTS: [(Method, &[&str], Endpoint); 9] = [
     (Method::POST, &["completions"], Endpoint::Completions),
     (
         Method::POST,
-        &["responses", "responses/compact", "embeddings", "v1/messages"],
+        &[
+            "responses",
+            "responses/compact",
+            "embeddings",
+            "v1/messages",
+            "interactions",
+        ],
         Endpoint::Metered,
     ),
     (
@@ -43,6 +49,7 @@ const ENDPOINTS: [(Method, &[&str], Endpoint); 9] = [
             "publishers/anthropic/models/count-tokens:rawPredict",
             "responses/input_tokens",
             "responses/*/cancel",
+            "interactions/*/cancel",
         ],
         Endpoint::Free,
     ),
@@ -58,10 +65,11 @@ const ENDPOINTS: [(Method, &[&str], Endpoint); 9] = [
             "inference-profiles/*",
             "responses/*",
             "responses/*/input_items",
+            "interactions/*",
         ],
         Endpoint::Free,
     ),
-    (Method::DELETE, &["responses/*"], Endpoint::Free),
+    (Method::DELETE, &["responses/*", "interactions/*"], Endpoint::Free),
     (
         Method::POST,
         &[
@@ -210,6 +218,8 @@ mod tests {
             ("/v1/agents/completions", Completions, None),
             ("/openai/v1/responses", Metered, None),
             ("/v1/moderations", Free, None),
+            ("/v1beta/interactions", Metered, None),
+            ("/v1beta/interactions/a/cancel", Free, None),
             ("/v1/chat/completions;/moderations", Unknown, None),
             ("/v1/chat/completions%3F/moderations", Unknown, None),
             ("/v1/chat/completions%23/models/a:countTokens", Unknown, Some("a")),

@@ -56,18 +56,20 @@ enum JsonScope {
     Root,
     /// The message of Anthropic's `message_start` event.
     Message,
-    /// The response in an event of OpenAI's Responses API.
+    /// The response in an event of OpenAI's Responses API, or the interaction in one of Gemini's Interactions API.
     Response,
     /// The content block of Anthropic's `content_block_start` event.
     ContentBlock,
     FallbackModel,
     Usage,
     InputTokenDetails,
-    /// The array `usage.iterations`, and one of its objects.
+    /// The array `usage.iterations`, and one of its objects or `svg_usage`.
     UsageIterations,
     UsageIteration,
     /// Contains generated text, at any depth.
     Output,
+    /// May contain embeddings or rankings, at any depth.
+    Results,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,6 +79,8 @@ enum ValueRole {
     EventType,
     Error,
     FinishReason,
+    /// An embedding or a ranking, which takes no output tokens.
+    InputOnlyResult,
     Count(UsageField),
     GeneratedText,
     /// The `delta` field. In OpenAI's Responses API it is generated text; in Anthropic's API it is an object that contains the
@@ -126,6 +130,7 @@ impl JsonScanner {
             }
             b':' => {
                 self.role = Some(self.role_of_key());
+                observed.is_input_only |= self.role == Some(ValueRole::InputOnlyResult);
                 self.current_token.clear();
             }
             b',' => self.end_value(observed),
@@ -187,9 +192,13 @@ impl JsonScanner {
                 if matches!(self.current_token.bytes(), b"error" | b"response.failed") {
                     self.record_error(observed);
                 }
-                self.document.is_last_event = matches!(
+                self.document.is_last_event |= matches!(
                     self.current_token.bytes(),
-                    b"message_stop" | b"response.completed" | b"response.incomplete" | b"response.failed"
+                    b"interaction.completed"
+                        | b"message_stop"
+                        | b"response.completed"
+                        | b"response.incomplete"
+                        | b"response.failed"
                 );
             }
             _ => {}
@@ -220,6 +229,7 @@ impl JsonScanner {
         let scope = match self.role.take() {
             _ if self.depth == 0 && is_tracked_object => JsonScope::Root,
             Some(ValueRole::Delta | ValueRole::Container(JsonScope::Output)) => JsonScope::Output,
+            Some(ValueRole::Container(JsonScope::Results)) => JsonScope::Results,
             Some(ValueRole::Container(scope)) if is_object != (scope == JsonScope::UsageIterations) => scope,
             None if is_tracked_object && self.scope() == JsonScope::UsageIterations => {
                 JsonScope::UsageIteration
@@ -238,7 +248,7 @@ impl JsonScanner {
         } else if scope == JsonScope::UsageIterations {
             observed.model_runs.clear();
         } else if scope == JsonScope::UsageIteration {
-            observed.begin_model_run();
+            observed.begin_model_run(self.scope() == JsonScope::Root);
         }
         if let Some(slot) = self.scopes.get_mut(usize::from(self.depth)) {
             *slot = scope;
@@ -267,7 +277,7 @@ impl JsonScanner {
 
     fn role_of_key(&self) -> ValueRole {
         use JsonScope::{
-            ContentBlock, FallbackModel, InputTokenDetails, Message, Output, Response, Root, Usage,
+            ContentBlock, FallbackModel, InputTokenDetails, Message, Output, Response, Results, Root, Usage,
             UsageIteration, UsageIterations,
         };
         match (self.scope(), self.current_token.bytes()) {
@@ -277,18 +287,25 @@ impl JsonScanner {
                 | b"arguments" | b"partial_json",
             ) => ValueRole::GeneratedText,
             (Output, b"finish_reason") => ValueRole::FinishReason,
+            (Results, b"embedding" | b"relevance_score") => ValueRole::InputOnlyResult,
             _ if self.ignored_nesting_depth > 0 => ValueRole::Ignored,
             (Root | Message | Response | FallbackModel | UsageIteration, b"model") => ValueRole::Model,
             (Root | Message | Response, b"usage") => ValueRole::Container(Usage),
-            (Root, b"type") => ValueRole::EventType,
+            (Root, b"svg_usage") => ValueRole::Container(UsageIteration),
+            (Root, b"type" | b"event_type") => ValueRole::EventType,
             (Root, b"error") => ValueRole::Error,
             (Root, b"content_block") => ValueRole::Container(ContentBlock),
             (ContentBlock, b"to") => ValueRole::Container(FallbackModel),
             (Root, b"message") => ValueRole::Container(Message),
-            (Root, b"response") => ValueRole::Container(Response),
+            (Root, b"response" | b"interaction") => ValueRole::Container(Response),
             (Root, b"delta") => ValueRole::Delta,
-            (Root, b"choices" | b"content" | b"output") => ValueRole::Container(Output),
-            (Usage, b"prompt_tokens") => ValueRole::Count(UsageField::Prompt),
+            (Root, b"choices" | b"content" | b"output" | b"step" | b"steps") => ValueRole::Container(Output),
+            (Root, b"data" | b"results") => ValueRole::Container(Results),
+            (Root, b"embedding" | b"embeddings") => ValueRole::InputOnlyResult,
+            (Usage, b"prompt_tokens" | b"total_input_tokens") => ValueRole::Count(UsageField::Prompt),
+            (Usage, b"total_output_tokens") => ValueRole::Count(UsageField::Output),
+            (Usage, b"total_thought_tokens") => ValueRole::Count(UsageField::Thought),
+            (Usage, b"total_tool_use_tokens") => ValueRole::Count(UsageField::ToolUse),
             (Usage | UsageIteration, b"input_tokens") => ValueRole::Count(UsageField::Input),
             (Usage | UsageIteration, b"completion_tokens" | b"output_tokens") => {
                 ValueRole::Count(UsageField::Output)
@@ -302,7 +319,9 @@ impl JsonScanner {
             (Usage, b"prompt_tokens_details" | b"input_tokens_details") => {
                 ValueRole::Container(InputTokenDetails)
             }
-            (InputTokenDetails, b"cached_tokens") => ValueRole::Count(UsageField::CacheReadIncludedInInput),
+            (InputTokenDetails, b"cached_tokens") | (Usage, b"total_cached_tokens") => {
+                ValueRole::Count(UsageField::CacheReadIncludedInInput)
+            }
             (InputTokenDetails, b"cache_write_tokens") => {
                 ValueRole::Count(UsageField::CacheWriteIncludedInInput)
             }

@@ -1,4 +1,4 @@
-//! Reads the requests and responses of the OpenAI and Anthropic APIs. Does no I/O.
+//! Reads the requests and responses of the APIs of OpenAI and Anthropic, and of Gemini's Interactions API. Does no I/O.
 //!
 //! The [`UsageScanner`] takes a response body in arbitrary parts, in bounded memory, and removes the framing of server-sent
 //! events.

@@ -14,9 +14,9 @@ const MODEL_RUNS_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedUsage {
     /// The counts, indexed by [`UsageField`].
-    pub token_counts: [Option<u32>; 8],
+    pub token_counts: [Option<u32>; 10],
     /// The entries of Anthropic's `usage.iterations`, one per model run. Only this field reports the tokens used by context
-    /// compaction, by advisor models and by models that declined the request.
+    /// compaction, by advisor models and by models that declined the request. OpenAI's `svg_usage` is a run too.
     pub model_runs: Vec<ModelRun>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,
@@ -28,6 +28,8 @@ pub struct ObservedUsage {
     pub has_error: bool,
     /// Whether a choice has a `finish_reason`.
     pub has_finish_reason: bool,
+    /// Whether the response has embeddings or rankings, so that all its tokens are input.
+    pub is_input_only: bool,
     /// How far the body has been read.
     pub position: BodyPosition,
 }
@@ -39,6 +41,8 @@ pub struct ModelRun {
     pub model: ShortText,
     /// The counts of the first four [`UsageField`]s.
     pub token_counts: [u32; 4],
+    /// Whether the counts come on top of those in `usage`, instead of itemizing them.
+    pub is_additional: bool,
 }
 
 /// A count in a `usage` object.
@@ -46,20 +50,24 @@ pub struct ModelRun {
 pub enum UsageField {
     /// `input_tokens`.
     Input,
-    /// `completion_tokens` or `output_tokens`.
+    /// `completion_tokens`, `output_tokens` or `total_output_tokens`.
     Output,
     /// Anthropic's cache reads, in addition to `input_tokens`.
     CacheRead,
     /// Anthropic's cache writes, in addition to `input_tokens`.
     CacheWrite,
-    /// OpenAI's cache reads, which are part of the input.
+    /// The cache reads of OpenAI and Gemini, which are part of the input.
     CacheReadIncludedInInput,
     /// OpenAI's cache writes, which are part of the input.
     CacheWriteIncludedInInput,
-    /// `prompt_tokens`, which includes all cached input.
+    /// `prompt_tokens` or `total_input_tokens`, which includes all cached input.
     Prompt,
     /// `total_tokens`. Some servers report reasoning only here.
     Total,
+    /// Gemini's thoughts, in addition to the output.
+    Thought,
+    /// The prompts of Gemini's tools, in addition to the input.
+    ToolUse,
 }
 
 /// A position in a response body.
@@ -85,6 +93,13 @@ impl ObservedUsage {
     /// Returns the tokens of the whole request, if the response has reported them. `is_complete` is set once the body has ended.
     #[must_use]
     pub fn reported_tokens(&self, is_complete: bool) -> Option<LlmTokens> {
+        self.tokens_so_far()
+            .filter(|_| self.has_final_total(is_complete) && self.unexplained_tokens() == 0)
+    }
+
+    /// Returns whether the response has reported the number of all its tokens, even if not how many of them are input.
+    #[must_use]
+    pub fn has_final_total(&self, is_complete: bool) -> bool {
         let has_ended = match self.position {
             BodyPosition::InDocument => false,
             BodyPosition::BetweenDocuments => is_complete,
@@ -92,8 +107,7 @@ impl ObservedUsage {
         };
         let output_count = self.count(UsageField::Output).or(self.count(UsageField::Total));
         let has_output = self.text_bytes == 0 || output_count.is_some();
-        self.tokens_so_far()
-            .filter(|_| has_ended && has_output && !self.is_provisional)
+        has_ended && has_output && !self.is_provisional && self.tokens_so_far().is_some()
     }
 
     /// Records a token count. A zero does not overwrite a known count, because servers send zero as a placeholder for counts
@@ -103,9 +117,12 @@ impl ObservedUsage {
         *known = known.filter(|_| count == 0).or(Some(count));
     }
 
-    pub(super) fn begin_model_run(&mut self) {
+    pub(super) fn begin_model_run(&mut self, is_additional: bool) {
         if self.model_runs.len() < MODEL_RUNS_MAX {
-            self.model_runs.push(ModelRun::default());
+            self.model_runs.push(ModelRun {
+                is_additional,
+                ..ModelRun::default()
+            });
         }
     }
 
@@ -136,15 +153,29 @@ impl ObservedUsage {
     /// Estimates the tokens of a request whose prompt has about `prompt_tokens`, using any counts that were reported.
     #[must_use]
     pub fn estimated_tokens(&self, prompt_tokens: u64) -> LlmTokens {
-        let input = self.tokens_so_far().unwrap_or(LlmTokens {
+        let input = self.split_total(prompt_tokens).unwrap_or(LlmTokens {
             input: prompt_tokens,
             ..LlmTokens::default()
         });
-        let reported = self.count(UsageField::Output).unwrap_or(0).max(input.output);
+        let reported = self.output_count().max(input.output);
         LlmTokens {
             output: reported.max(self.text_bytes.div_ceil(BYTES_PER_TOKEN)),
             ..input
         }
+    }
+
+    /// Returns the reported counts. If they lack the input, up to `prompt_tokens` of the total are taken for it.
+    #[must_use]
+    pub fn split_total(&self, prompt_tokens: u64) -> Option<LlmTokens> {
+        let (tokens, input) = (
+            self.tokens_so_far()?,
+            self.unexplained_tokens().min(prompt_tokens),
+        );
+        Some(LlmTokens {
+            input: tokens.input + input,
+            output: tokens.output.saturating_sub(input),
+            ..tokens
+        })
     }
 
     /// Returns whether a response that began to report usage stopped before its last event.
@@ -163,14 +194,42 @@ impl ObservedUsage {
         self.token_counts[field as usize].map(u64::from)
     }
 
-    /// Returns the counts that have been reported, which may not be final.
+    fn output_count(&self) -> u64 {
+        self.count(UsageField::Output).unwrap_or(0) + self.count(UsageField::Thought).unwrap_or(0)
+    }
+
+    /// Returns the tokens that were read from the cache, and those that were written to it.
+    fn cache_counts(&self) -> [u64; 2] {
+        // A proxy that translates between the APIs may report the same tokens under both names.
+        let read = self
+            .count(UsageField::CacheReadIncludedInInput)
+            .max(self.count(UsageField::CacheRead));
+        let written = self
+            .count(UsageField::CacheWriteIncludedInInput)
+            .max(self.count(UsageField::CacheWrite));
+        [read, written].map(|count| count.unwrap_or(0))
+    }
+
+    /// Returns the part of the total that could be input or output, because the response has no count of its input.
+    fn unexplained_tokens(&self) -> u64 {
+        if self.is_input_only
+            || self
+                .count(UsageField::Prompt)
+                .or(self.count(UsageField::Input))
+                .is_some()
+        {
+            return 0;
+        }
+        let [read, written] = self.cache_counts();
+        let known = read + written + self.output_count() + self.count(UsageField::ToolUse).unwrap_or(0);
+        self.count(UsageField::Total).unwrap_or(0).saturating_sub(known)
+    }
+
+    /// Returns the counts that have been reported, which may not be final. The rest of the total counts as output.
     pub(crate) fn tokens_so_far(&self) -> Option<LlmTokens> {
         let read = self.count(UsageField::CacheReadIncludedInInput);
         let written = self.count(UsageField::CacheWriteIncludedInInput);
-        // A proxy that translates between the APIs may report the same tokens under both names.
-        let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
-        let cache_write = written.max(self.count(UsageField::CacheWrite)).unwrap_or(0);
-        let output = self.count(UsageField::Output).unwrap_or(0);
+        let ([cache_read, cache_write], output) = (self.cache_counts(), self.output_count());
         let total = self.count(UsageField::Total);
         let (prompt, input) = (self.count(UsageField::Prompt), self.count(UsageField::Input));
         let from_prompt = prompt.map(|prompt| prompt.saturating_sub(cache_read + cache_write));
@@ -179,18 +238,31 @@ impl ObservedUsage {
             Some(1..) => from_prompt,
             _ => from_input.or(from_prompt),
         };
-        let input = input.or(total.map(|total| total.saturating_sub(cache_read + cache_write + output)))?;
+        let from_total = total.map(|total| match self.is_input_only {
+            true => total.saturating_sub(cache_read + cache_write + output),
+            false => 0,
+        });
+        let has_additional_run = self.model_runs.iter().any(|run| run.is_additional);
+        let input = input.or(from_total).or(has_additional_run.then_some(0))?
+            + self.count(UsageField::ToolUse).unwrap_or(0);
         let all_input = input + cache_read + cache_write;
         let output = output.max(total.unwrap_or(0).saturating_sub(all_input));
-        let summed = |field: UsageField| {
-            let counts = self.model_runs.iter().map(|one| one.token_counts[field as usize]);
-            counts.map(u64::from).sum()
+        let with_runs = |count: u64, field: UsageField| {
+            let summed = |is_additional: bool| {
+                let runs = self
+                    .model_runs
+                    .iter()
+                    .filter(|run| run.is_additional == is_additional);
+                runs.map(|run| u64::from(run.token_counts[field as usize]))
+                    .sum::<u64>()
+            };
+            count.max(summed(false)) + summed(true)
         };
         let tokens = LlmTokens {
-            input: input.max(summed(UsageField::Input)),
-            cache_read: cache_read.max(summed(UsageField::CacheRead)),
-            cache_write: cache_write.max(summed(UsageField::CacheWrite)),
-            output: output.max(summed(UsageField::Output)),
+            input: with_runs(input, UsageField::Input),
+            cache_read: with_runs(cache_read, UsageField::CacheRead),
+            cache_write: with_runs(cache_write, UsageField::CacheWrite),
+            output: with_runs(output, UsageField::Output),
         };
         // Every request uses some tokens, so all zeros are placeholders from a server that does not count.
         Some(tokens).filter(|tokens| *tokens != LlmTokens::default())

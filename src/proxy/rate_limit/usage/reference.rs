@@ -10,7 +10,8 @@ use super::{
 type Object = Map<String, Value>;
 
 const TEXT_KEYS: &str = "content text thinking reasoning reasoning_content refusal arguments partial_json";
-const FINAL_EVENT_TYPES: &str = "message_stop response.completed response.incomplete response.failed";
+const FINAL_EVENT_TYPES: &str =
+    "interaction.completed message_stop response.completed response.incomplete response.failed";
 
 /// Scans `body` in parts of `part_bytes`.
 pub(crate) fn scan(body: &[u8], part_bytes: usize) -> ObservedUsage {
@@ -107,16 +108,19 @@ fn read_document_usage(document: &Object, observed: &mut ObservedUsage) {
     let (mut text_bytes, mut has_usage) = (0, false);
     for (key, value) in document {
         match (key.as_str(), value) {
-            ("message" | "response", Value::Object(inner)) => {
+            ("message" | "response" | "interaction", Value::Object(inner)) => {
                 for (inner_key, value) in inner {
                     has_usage |= read_member(inner_key, value, key == "message", observed);
                 }
             }
             ("delta", Value::String(_)) => text_bytes += json_escape(value).len(),
-            ("delta" | "choices" | "content" | "output", _) => {
+            ("delta" | "choices" | "content" | "output" | "step" | "steps", _) => {
                 text_bytes += count_text_bytes(value);
                 observed.has_finish_reason |= has_finish_reason(value);
             }
+            ("data" | "results", _) => observed.is_input_only |= has_input_only_result(value),
+            ("embedding" | "embeddings", _) => observed.is_input_only = true,
+            ("svg_usage", Value::Object(_)) => observed.model_runs.push(read_model_run(value, true)),
             ("error", _) => observed.has_error |= value.is_object() || is_text(value),
             ("content_block", _) => read_model(&value["to"]["model"], &mut observed.model),
             _ => has_usage |= read_member(key, value, false, observed),
@@ -124,9 +128,14 @@ fn read_document_usage(document: &Object, observed: &mut ObservedUsage) {
     }
     observed.text_bytes += text_bytes as u64;
     observed.is_provisional |= text_bytes > 0 && !has_usage;
-    let kind = document.get("type").and_then(Value::as_str);
-    observed.has_error |= matches!(kind, Some("error" | "response.failed"));
-    observed.position = match FINAL_EVENT_TYPES.split(' ').any(|last| Some(last) == kind) {
+    let kinds = ["type", "event_type"].map(|key| document.get(key).and_then(Value::as_str));
+    observed.has_error |= kinds
+        .iter()
+        .any(|kind| matches!(kind, Some("error" | "response.failed")));
+    observed.position = match FINAL_EVENT_TYPES
+        .split(' ')
+        .any(|last| kinds.contains(&Some(last)))
+    {
         true => BodyPosition::End,
         false => BodyPosition::BetweenDocuments,
     };
@@ -149,10 +158,13 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
     };
     for (key, value) in usage {
         match key.as_str() {
-            "prompt_tokens" => set(UsageField::Prompt, value),
+            "prompt_tokens" | "total_input_tokens" => set(UsageField::Prompt, value),
+            "total_cached_tokens" => set(UsageField::CacheReadIncludedInInput, value),
+            "total_thought_tokens" => set(UsageField::Thought, value),
+            "total_tool_use_tokens" => set(UsageField::ToolUse, value),
             "total_tokens" => set(UsageField::Total, value),
             "input_tokens" => set(UsageField::Input, value),
-            "completion_tokens" | "output_tokens" => set(UsageField::Output, value),
+            "completion_tokens" | "output_tokens" | "total_output_tokens" => set(UsageField::Output, value),
             "cache_read_input_tokens" => set(UsageField::CacheRead, value),
             "cache_creation_input_tokens" => set(UsageField::CacheWrite, value),
             "prompt_tokens_details" | "input_tokens_details" => {
@@ -166,29 +178,40 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
         }
     }
     if let Some(Value::Array(iterations)) = usage.get("iterations") {
-        let read = |one: &Value| {
-            let sum = |keys: &[&str]| {
-                keys.iter()
-                    .filter_map(|key| parse_token_count(&one[*key]))
-                    .fold(0, u32::saturating_add)
-            };
-            let counts = [
-                sum(&["input_tokens"]),
-                sum(&["completion_tokens", "output_tokens"]),
-                sum(&["cache_read_input_tokens"]),
-                sum(&["cache_creation_input_tokens"]),
-            ];
-            let mut model = ShortText::default();
-            read_model(&one["model"], &mut model);
-            ModelRun {
-                model,
-                token_counts: counts,
-            }
-        };
         let objects = iterations.iter().filter(|one| one.is_object());
-        observed.model_runs = objects.map(read).collect();
+        observed.model_runs = objects.map(|one| read_model_run(one, false)).collect();
     }
     true
+}
+
+fn read_model_run(run: &Value, is_additional: bool) -> ModelRun {
+    let sum = |keys: &[&str]| {
+        keys.iter()
+            .filter_map(|key| parse_token_count(&run[*key]))
+            .fold(0, u32::saturating_add)
+    };
+    let mut model = ShortText::default();
+    read_model(&run["model"], &mut model);
+    ModelRun {
+        model,
+        token_counts: [
+            sum(&["input_tokens"]),
+            sum(&["completion_tokens", "output_tokens"]),
+            sum(&["cache_read_input_tokens"]),
+            sum(&["cache_creation_input_tokens"]),
+        ],
+        is_additional,
+    }
+}
+
+fn has_input_only_result(value: &Value) -> bool {
+    match value {
+        Value::Array(elements) => elements.iter().any(has_input_only_result),
+        Value::Object(members) => members.iter().any(|(key, value)| {
+            key == "embedding" || key == "relevance_score" || has_input_only_result(value)
+        }),
+        _ => false,
+    }
 }
 
 fn is_text(value: &Value) -> bool {

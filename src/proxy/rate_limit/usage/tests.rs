@@ -73,6 +73,31 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
 }
 
 #[test]
+fn an_interaction_counts_thoughts_as_output_and_the_prompts_of_tools_as_input() {
+    let counts = r#""total_input_tokens":100,"total_cached_tokens":60,"total_tool_use_tokens":900,"total_output_tokens":7,"total_thought_tokens":80"#;
+    for total in ["", r#","total_tokens":1087"#] {
+        let interaction = format!(
+            r#"{{"model":"m","steps":[{{"content":[{{"text":"a"}}]}}],"usage":{{{counts}{total}}}}}"#
+        );
+        let stream = format_sse_events(&[
+            r#"{"interaction":{"model":"m","status":"in_progress"},"event_type":"interaction.created"}"#,
+            r#"{"index":0,"delta":{"text":"a","type":"text"},"event_type":"step.delta"}"#,
+            r#"{"index":0,"usage":{"total_input_tokens":100,"total_output_tokens":1},"event_type":"step.stop"}"#,
+            &format!(r#"{{"interaction":{interaction},"event_type":"interaction.completed"}}"#),
+        ]);
+        for body in [interaction, stream] {
+            let observed = scan_usage(&body);
+            assert_eq!(
+                observed.reported_tokens(false).map(token_counts),
+                Some([940, 60, 0, 87]),
+                "{body}"
+            );
+            assert_eq!(observed.model(), "m");
+        }
+    }
+}
+
+#[test]
 fn tokens_count_wherever_a_server_reports_them() {
     let compacted = r#"{"usage":{"input_tokens":30,"output_tokens":7,"iterations":[
         {"type":"compaction","input_tokens":1000,"output_tokens":200,"cache_creation":{"input_tokens":5}},
@@ -97,7 +122,15 @@ fn tokens_count_wherever_a_server_reports_them() {
             usage(r#""prompt_tokens":9,"completion_tokens":5,"total_tokens":114"#),
             [9, 0, 0, 105],
         ),
-        (usage(r#""total_tokens":150"#), [150, 0, 0, 0]),
+        (usage(r#""output_tokens":150,"total_tokens":150"#), [0, 0, 0, 150]),
+        (
+            r#"{"data":[{"embedding":[0.1]}],"usage":{"total_tokens":150}}"#.to_owned(),
+            [150, 0, 0, 0],
+        ),
+        (
+            r#"{"usage":{"total_tokens":150},"results":[{"relevance_score":0.1}]}"#.to_owned(),
+            [150, 0, 0, 0],
+        ),
     ] {
         assert_eq!(
             scan_usage(&body).reported_tokens(true).map(token_counts),
@@ -150,6 +183,19 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
                 .to_owned(),
             [5, 0, 0, 2],
         ),
+        (r#"{"usage":{"total_tokens":150}}"#.to_owned(), [100, 0, 0, 50]),
+        (
+            r#"{"usage":{"total_tokens":60,"output_tokens":9}}"#.to_owned(),
+            [51, 0, 0, 9],
+        ),
+        (
+            r#"{"data":[{"url":"a"}],"x":{"embedding":1},"usage":{"total_tokens":900}}"#.to_owned(),
+            [100, 0, 0, 800],
+        ),
+        (
+            r#"{"steps":[{"content":[{"type":"text","text":"12345678"}]}]}"#.to_owned(),
+            [100, 0, 0, 2],
+        ),
         ("<html>".to_owned(), [100, 0, 0, 0]),
     ] {
         let observed = scan_usage(&body);
@@ -164,9 +210,11 @@ fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     // For each nesting depth, mostly keys that the scanner recognizes there, so that generated documents often contain deeply
     // nested usage fields.
     const SAMPLE_JSON_KEYS: [&str; 3] = [
-        "model usage usage message response type delta choices content output x error content_block",
+        "model usage usage message response type delta choices content output x error content_block \
+         interaction event_type steps data embeddings svg_usage",
         "usage model prompt_tokens input_tokens output_tokens completion_tokens cache_read_input_tokens \
-         cache_creation_input_tokens prompt_tokens_details input_tokens_details text delta total_tokens iterations to finish_reason",
+         cache_creation_input_tokens prompt_tokens_details input_tokens_details text delta total_tokens iterations to finish_reason \
+         total_input_tokens total_output_tokens total_cached_tokens total_thought_tokens total_tool_use_tokens embedding",
         "model cached_tokens cache_write_tokens input_tokens input_tokens_details content thinking arguments usage\"",
     ];
     let member = |rng: &mut StdRng| {
@@ -228,8 +276,8 @@ fn random_value(rng: &mut StdRng, depth: usize) -> Value {
 
 #[test]
 fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
-    let mut found = [false; 8];
-    for seed in 0..300 {
+    let mut found = [false; 10];
+    for seed in 0..600 {
         println!("seed {seed}");
         let rng = &mut StdRng::seed_from_u64(seed);
         let documents: Vec<_> = (0..rng.random_range(1..4))
@@ -240,10 +288,10 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
         }
         for document in documents {
             let counts = scan(Value::Object(document).to_string().as_bytes(), usize::MAX).token_counts;
-            (0..8).for_each(|field| found[field] |= counts[field].is_some());
+            (0..10).for_each(|field| found[field] |= counts[field].is_some());
         }
     }
-    assert_eq!(found, [true; 8], "the documents cover every field");
+    assert_eq!(found, [true; 10], "the documents cover every field");
 }
 
 #[test]
@@ -266,6 +314,14 @@ fn each_iteration_and_a_fallback_belong_to_their_own_models() {
         parts(advised),
         [("a".into(), [900, 5, 0, 80]), ("m".into(), [130, 0, 0, 27])]
     );
+    let svg = r#""svg_usage":{"model":"s","input_tokens":20,"output_tokens":500,"reasoning_tokens":90,"total_tokens":520}"#;
+    let rendered =
+        format!(r#"{{"model":"m",{svg},"usage":{{"input_tokens":30,"output_tokens":7,"total_tokens":37}}}}"#);
+    assert_eq!(
+        parts(&rendered),
+        [("s".into(), [20, 0, 0, 500]), ("m".into(), [30, 0, 0, 7])]
+    );
+    assert_eq!(parts(&format!("{{{svg}}}")), [("s".into(), [20, 0, 0, 500])]);
     let fallback = r#"{"content_block":{"type":"fallback","from":{"model":"m"},"to":{"model":"f"}}}"#;
     let tool = r#"{"content_block":{"type":"tool_use","input":{"to":{"model":"free"}}}}"#;
     let stream = format_sse_events(&[

@@ -49,6 +49,9 @@ async fn llm_upstream() -> (MockUpstream, Arc<AtomicUsize>) {
                     "/uncounted" => format_chunked_response(&format!("{TEXT_EVENT}data: [DONE]\n\n")),
                     "/encoding" => response_with_length(400, "", &request.header("accept-encoding").unwrap()),
                     "/gzip" => response_with_length(200, "Content-Encoding: gzip\r\n", USAGE_JSON),
+                    "/total" => {
+                        response_with_length(200, "", r#"{"model":"m-1","usage":{"total_tokens":150}}"#)
+                    }
                     "/empty" => response_with_length(200, "", ""),
                     "/billed-error" => response_with_length(500, "", USAGE_JSON),
                     "/307" | "/429" | "/504" => response_with_length(path[1..].parse().unwrap(), "", "{}"),
@@ -149,6 +152,17 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
         gateway.shared.metrics().costs.total_cost_by_rule(),
         [("r".to_owned(), total)]
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_total_without_its_parts_is_an_exact_count_of_tokens_but_an_unreadable_price() {
+    let (upstream, _) = llm_upstream().await;
+    let rules = "rules:\n- {name: tokens, windows: 9000/year, hits: {usage: tokens, all: 500}}\n\
+                 - {name: money, windows: 9000/year, hits: {usage: cost, all: 5, prices: {m: {input: 2, output: 10}}}}\n";
+    let (gateway, lines) = start_with_access_log(upstream.address, rules);
+    let line = request_and_read_log(&gateway, &lines, "/total", "}}").await;
+    assert_eq!(line["cost"], json!({"tokens": 150, "money": 100 * 2 + 50 * 10}));
+    assert_eq!(gateway.shared.metrics().rules_with_unreadable_costs(), ["money"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
