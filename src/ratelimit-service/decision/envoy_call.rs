@@ -24,7 +24,7 @@ use crate::descriptors::tree::{Entry, NodeId};
 use crate::envoy_stats::{EnvoyStats, HitSample, LimitStat, ServiceStat};
 use crate::metrics::Api;
 use crate::protocol::call::{CallDescriptor, RateLimitCall, RateLimitReply};
-use crate::protocol::unit::Unit;
+use crate::protocol::unit::{MonthLength, Unit};
 use crate::validation::{RequestError, validate_call};
 
 /// A descriptor of a call, together with the limit that applies to it.
@@ -60,11 +60,18 @@ impl Evaluator {
             let counters = stats.stats_for_unknown_domain(&call.domain);
             counters.add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
         }
-        let limits = resolve_descriptor_limits(self.limiter(), &config, descriptors, domain, call);
-        let limited = limits.iter().flatten();
-        let updates = limited.filter_map(|limited| self.build_counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.options);
+        let limits = resolve_descriptor_limits(
+            self.limiter(),
+            &config,
+            descriptors,
+            domain,
+            call,
+            behavior.month_length,
+        );
+        let limited = limits.iter().flatten();
+        let updates = limited.filter_map(|limited| self.build_counter_update(limited));
         let has_zero_limit = limits
             .iter()
             .flatten()
@@ -230,6 +237,7 @@ fn resolve_descriptor_limits<'a>(
     descriptors: &'a DescriptorMatcher,
     domain: Option<NodeId>,
     call: &'a RateLimitCall,
+    month_length: MonthLength,
 ) -> Vec<Option<DescriptorWithLimit<'a>>> {
     // Ignore a limit override without a valid unit. If the call failed instead, Envoy would admit the request.
     let requested = |descriptor: &CallDescriptor| {
@@ -261,7 +269,7 @@ fn resolve_descriptor_limits<'a>(
         };
         // envoyproxy/ratelimit has one counter per descriptor and window, whichever limit applies.
         let (known_limit, counted_entries) = match configured(descriptor).map(|found| found.limit) {
-            _ if limit == 0 => (ResolvedLimit::Zero(unit.period()), Cow::default()),
+            _ if limit == 0 => (ResolvedLimit::Zero(unit.period(month_length)), Cow::default()),
             Some(ResolvedLimit::RuleIndex(rule_index))
                 if config.accepts_limit(rule_index, unit, limiter.mode()) =>
             {
@@ -270,7 +278,7 @@ fn resolve_descriptor_limits<'a>(
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
-                let rule_index = config.request_limit_rule(unit.period())?;
+                let rule_index = config.request_limit_rule(unit.period(month_length))?;
                 let entries = std::iter::once(domain).chain(descriptor.entries.clone());
                 (ResolvedLimit::RuleIndex(rule_index), entries.collect())
             }

@@ -18,7 +18,7 @@ use crate::descriptors::matcher::DescriptorMatcher;
 use crate::descriptors::tree::DescriptorTree;
 use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
-use crate::protocol::unit::Unit;
+use crate::protocol::unit::{MonthLength, Unit};
 use crate::validation::RequestError;
 
 /// The metrics shard for decision counters. All threads of the service share one shard, as they do for its other metrics.
@@ -204,6 +204,8 @@ impl ActiveConfig {
 /// behavior of `weir run`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResponseOptions {
+    /// The month of a limit that a call supplies.
+    pub(crate) month_length: MonthLength,
     pub(crate) shadow_mode: bool,
     pub(crate) quota_mode: bool,
     pub(crate) emits_dynamic_metadata: bool,

@@ -21,6 +21,15 @@ const UNITS: [Unit; 7] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unit(i32, &'static str, u64);
 
+/// How the unit `MONTH` is counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum MonthLength {
+    #[default]
+    ThirtyDays,
+    /// By the UTC calendar.
+    Calendar,
+}
+
 impl Unit {
     pub(crate) fn from_proto_number(number: i32) -> Option<Self> {
         UNITS.into_iter().find(|unit| unit.0 == number)
@@ -45,8 +54,11 @@ impl Unit {
         self.1
     }
 
-    /// Returns a period of this length, with windows aligned to the Unix epoch.
-    pub(crate) fn period(self) -> Period {
+    /// Returns a period of this length, with windows aligned to the Unix epoch, or else the calendar month.
+    pub(crate) fn period(self, month: MonthLength) -> Period {
+        if month == MonthLength::Calendar && self.name() == "MONTH" {
+            return Period::Month;
+        }
         Period::try_every(Duration::from_secs(self.2)).expect("units are between a second and a year")
     }
 }

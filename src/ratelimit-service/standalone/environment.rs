@@ -9,11 +9,13 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_config::{ConfigError, Origin};
 
+use super::config::loader::LoadOptions;
 use crate::decision::state::ResponseOptions;
+use crate::protocol::unit::MonthLength;
 use crate::server::tls::{ClientTlsFiles, KeyPairFiles, ServerTlsFiles};
 
 /// The prefixes of variables that have no effect in Weir: those of envoyproxy/ratelimit, of its libraries and of Go.
-const IGNORED_PREFIXES: [&str; 19] = [
+const IGNORED_PREFIXES: [&str; 23] = [
     "BACKEND_TYPE",
     "CACHE_KEY_PREFIX",
     "CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL",
@@ -24,12 +26,16 @@ const IGNORED_PREFIXES: [&str; 19] = [
     "GOMAXPROCS",
     "GOMEMLIMIT",
     "GOSTATS_",
+    "GRPC_ENFORCE_ALPN_ENABLED",
     "GRPC_GO_",
     "GRPC_MAX_CONNECTION_AGE_GRACE",
+    "LIMIT_PER_UNIT_HEADERS_ENABLED",
+    "LIMIT_REQUEST_",
     "LOCAL_CACHE_SIZE_IN_BYTES",
     "MEMCACHE_",
     "OTEL_",
     "REDIS_",
+    "SANITIZE_DESCRIPTOR_METRIC_DOTS",
     "TRACING_",
     "USE_DOG_STATSD_MOGRIFIERS",
     "XDS_CLIENT_",
@@ -48,7 +54,7 @@ pub struct Environment {
     pub(crate) connection_age_max: Duration,
     pub(crate) tls: Option<ServerTlsFiles>,
     pub(crate) config_source: ConfigSource,
-    pub(crate) merge_domains: bool,
+    pub(crate) load_options: LoadOptions,
     /// Whether to start without waiting for the first configuration.
     pub force_start: bool,
     pub(crate) health_requires_domain: bool,
@@ -152,8 +158,13 @@ impl EnvReader {
             IGNORED_PREFIXES.iter().any(|start| name.starts_with(start))
                 || (*name == "EXTRA_TAGS" && statsd.is_none())
         };
+        let ignored = self.variables.keys().filter(is_ignored).cloned().collect();
+        let month_length = match self.read_bool("USE_CALENDAR_MONTH_RATE_LIMIT", false) {
+            true => MonthLength::Calendar,
+            false => MonthLength::ThirtyDays,
+        };
         Environment {
-            ignored: self.variables.keys().filter(is_ignored).cloned().collect(),
+            ignored,
             http_address: self.read_host_port(("HOST", "0.0.0.0"), ("PORT", 8080)),
             debug_address: self.read_host_port(("DEBUG_HOST", "0.0.0.0"), ("DEBUG_PORT", 6070)),
             grpc_address: self.read_host_port(("GRPC_HOST", "0.0.0.0"), ("GRPC_PORT", 8081)),
@@ -161,10 +172,13 @@ impl EnvReader {
             connection_age_max: self.read_duration("GRPC_MAX_CONNECTION_AGE", 86_400),
             tls: self.read_server_tls(),
             config_source: self.read_config_source(),
-            merge_domains: self.read_bool("MERGE_DOMAIN_CONFIG", false),
+            load_options: LoadOptions {
+                merge_domains: self.read_bool("MERGE_DOMAIN_CONFIG", false),
+                month_length,
+            },
             force_start: self.read_bool("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
             health_requires_domain: self.read_bool("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
-            response_options: self.read_response_options(),
+            response_options: self.read_response_options(month_length),
             near_limit_ratio: self.parse_or("NEAR_LIMIT_RATIO", "a number such as `0.8`", 0.8),
             statsd,
             prometheus: self.read_prometheus_settings().filter(|_| has_stats),
@@ -175,7 +189,7 @@ impl EnvReader {
         }
     }
 
-    fn read_response_options(&mut self) -> ResponseOptions {
+    fn read_response_options(&mut self, month_length: MonthLength) -> ResponseOptions {
         let headers = [
             self.text("LIMIT_LIMIT_HEADER", "RateLimit-Limit"),
             self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
@@ -183,6 +197,7 @@ impl EnvReader {
         ];
         let mut flag = |name| self.read_bool(name, false);
         ResponseOptions {
+            month_length,
             shadow_mode: flag("SHADOW_MODE"),
             quota_mode: flag("QUOTA_MODE"),
             emits_dynamic_metadata: flag("RESPONSE_DYNAMIC_METADATA"),

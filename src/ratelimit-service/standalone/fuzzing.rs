@@ -8,7 +8,7 @@ pub fn parse_for_fuzzing(bytes: &[u8]) {
     drop(crate::protocol::protobuf::decode_call(bytes.to_vec().into()));
     crate::server::authority::filter_for_fuzzing(bytes);
     drop(crate::protocol::json::decode_call(bytes));
-    let new_loader = || config::loader::DescriptorTreeLoader::new(false);
+    let new_loader = || config::loader::DescriptorTreeLoader::new(config::loader::LoadOptions::default());
     drop(config::yaml::load(&mut new_loader(), "fuzz", &text));
     let resource = bytes.to_vec().into();
     drop(config::xds::load_resource(&mut new_loader(), resource));

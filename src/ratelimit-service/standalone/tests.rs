@@ -9,7 +9,7 @@ use weir_core::decide::Limiter;
 use weir_core::{GossipSendThresholds, SyncMode};
 use weir_node::admission::GossipWaker;
 
-use super::config::loader::DescriptorTreeLoader;
+use super::config::loader::{DescriptorTreeLoader, LoadOptions};
 use super::environment::ConfigSource;
 use super::prometheus::MetricMapper;
 use super::*;
@@ -32,7 +32,17 @@ fn parse_environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<Conf
 }
 
 fn load_config_files(files: &[&str], merge_domains: bool) -> Result<(DescriptorTree, Vec<String>), String> {
-    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(merge_domains), Vec::new());
+    load_with_options(
+        files,
+        LoadOptions {
+            merge_domains,
+            ..LoadOptions::default()
+        },
+    )
+}
+
+fn load_with_options(files: &[&str], options: LoadOptions) -> Result<(DescriptorTree, Vec<String>), String> {
+    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(options), Vec::new());
     for text in files {
         warnings.extend(
             super::config::yaml::load(&mut loader, "f.yaml", text).map_err(|error| error.to_string())?,
@@ -77,9 +87,12 @@ impl TestService {
     fn new(descriptors: &str, variables: &[(&str, &str)]) -> Self {
         let service = Arc::new(Standalone::new(parse_environment(variables).unwrap()).unwrap());
         let rules = service
-            .stage(Ok(load_config_files(&[&domain_yaml(descriptors)], false)
-                .unwrap()
-                .0))
+            .stage(Ok(load_with_options(
+                &[&domain_yaml(descriptors)],
+                service.environment.load_options,
+            )
+            .unwrap()
+            .0))
             .unwrap();
         let mut config = Config::from_yaml("w.yaml", "node_id: a\nratelimit: {insecure: true}").unwrap();
         config.limits.rules = rules.into_iter().map(Into::into).collect();
@@ -319,6 +332,39 @@ async fn long_units_have_fixed_lengths_and_headers_need_enabling() {
 }
 
 #[tokio::test]
+async fn a_variable_selects_calendar_months_for_configured_and_supplied_limits() {
+    for (is_calendar, unit, expected) in [
+        ("true", "MONTH", "month"),
+        ("false", "MONTH", "30d"),
+        ("true", "YEAR", "365d"),
+    ] {
+        let descriptors = format!("{{key: a, rate_limit: {{unit: {unit}, requests_per_unit: 5}}}}");
+        let service = TestService::new(&descriptors, &[("USE_CALENDAR_MONTH_RATE_LIMIT", is_calendar)]);
+        let mut supplied = descriptor_json("b=1");
+        supplied["limit"] = json!({"requestsPerUnit": 5, "unit": unit});
+        let call = json!({"domain": "d", "descriptors": [descriptor_json("a=1"), supplied]});
+        let period: weir_core::Period = expected.parse().unwrap();
+        let seconds_left = || {
+            let now = weir_telemetry::clock::wall_clock();
+            (period.window_at(now).end.0 - now.0) / 1000
+        };
+        let (before, response, after) = (seconds_left(), service.post_json(&call).await, seconds_left());
+        for status in [0, 1].map(|index| &response["statuses"][index]) {
+            assert_eq!(status["currentLimit"]["unit"], unit);
+            let reset = status["durationUntilReset"]
+                .as_str()
+                .unwrap()
+                .trim_end_matches('s');
+            let expected_range = before.min(after)..=before.max(after) + 1;
+            assert!(
+                expected_range.contains(&reset.parse().unwrap()),
+                "{expected}: {status}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn dynamic_metadata_merges_the_descriptors_that_passed() {
     let service = TestService::new(
         "{key: a, L0, metadata: {to: {a: 1}}}, {key: b, L5, metadata: {to: {b: 2}, first: b}}, \
@@ -499,11 +545,14 @@ fn the_environment_names_the_service_and_the_ignored_variables() {
         ("CONFIG_TYPE", "GRPC_XDS_SOTW"),
         ("CONFIG_GRPC_XDS_NODE_ID", "envoy-ratelimit"),
         ("REDIS_AUTH", "secret"),
+        ("LIMIT_REQUEST_HEADERS_ENABLED", "true"),
+        ("LIMIT_RESPONSE_HEADERS_ENABLED", "true"),
+        ("USE_CALENDAR_MONTH_RATE_LIMIT", "true"),
         ("HOME", "/"),
     ])
     .unwrap();
     assert_eq!(gateway.service_name(), "envoy-ratelimit");
-    assert_eq!(gateway.ignored, ["REDIS_AUTH"]);
+    assert_eq!(gateway.ignored, ["LIMIT_REQUEST_HEADERS_ENABLED", "REDIS_AUTH"]);
     let errors = parse_environment(&[("GRPC_SERVER_USE_TLS", "true"), ("PORT", "70000")])
         .err()
         .unwrap();

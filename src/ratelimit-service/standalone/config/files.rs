@@ -16,7 +16,7 @@ use weir_config::ConfigError;
 use weir_node::watched_files::{FileVersion, describe_unsettled};
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{DescriptorTreeLoader, config_error, file_origin};
+use super::loader::{DescriptorTreeLoader, LoadOptions, config_error, file_origin};
 use super::yaml::{self, BYTES_MAX};
 use crate::descriptors::tree::DescriptorTree;
 use crate::standalone::ConfigUpdate;
@@ -78,8 +78,8 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
         let directory = is_ignored.then(|| files.config_directory.display().to_string());
         service.problems.set(Problem::ChangeIgnored, directory);
         if is_changed && !is_unwatched {
-            let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
-            let update = run_blocking(move || load_descriptor_tree(&contents?, merge_domains)).await;
+            let (contents, options) = (current.files.clone(), service.environment.load_options);
+            let update = run_blocking(move || load_descriptor_tree(&contents?, options)).await;
             if let Ok((_, warnings)) = &update {
                 let details = (!warnings.is_empty()).then(|| warnings.join("; "));
                 service.problems.set(Problem::IneffectiveKeys, details);
@@ -95,9 +95,9 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
 
 fn load_descriptor_tree(
     files: &ConfigFiles,
-    merge_domains: bool,
+    options: LoadOptions,
 ) -> Result<(DescriptorTree, Vec<String>), ConfigError> {
-    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(merge_domains), files.warnings.clone());
+    let (mut loader, mut warnings) = (DescriptorTreeLoader::new(options), files.warnings.clone());
     for (path, text) in &files.texts {
         warnings.extend(yaml::load(&mut loader, &path.display().to_string(), text)?);
     }

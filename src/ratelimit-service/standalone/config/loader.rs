@@ -12,7 +12,7 @@ use weir_telemetry::log::truncated;
 use crate::descriptors::tree::{
     ConfiguredLimit, Descriptor, DescriptorTree, DuplicateDescriptorError, LimitPolicy, NodeId,
 };
-use crate::protocol::unit::Unit;
+use crate::protocol::unit::{MonthLength, Unit};
 use crate::validation::DESCRIPTOR_ENTRIES_MAX;
 
 /// The maximum number of descriptors in all domains: enough for three of the largest Envoy Gateway policies.
@@ -37,18 +37,25 @@ pub(crate) struct RawLimit {
     pub(crate) policy: LimitPolicy,
 }
 
+/// The environment variables that change how descriptors are loaded.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct LoadOptions {
+    pub(crate) merge_domains: bool,
+    pub(crate) month_length: MonthLength,
+}
+
 /// Validates domains and collects them in a [`DescriptorTree`].
 pub(crate) struct DescriptorTreeLoader {
     tree: DescriptorTree,
-    merge_domains: bool,
+    options: LoadOptions,
     descriptor_count: usize,
 }
 
 impl DescriptorTreeLoader {
-    pub(crate) fn new(merge_domains: bool) -> Self {
+    pub(crate) fn new(options: LoadOptions) -> Self {
         Self {
             tree: DescriptorTree::default(),
-            merge_domains,
+            options,
             descriptor_count: 0,
         }
     }
@@ -64,7 +71,7 @@ impl DescriptorTreeLoader {
         if domain.is_empty() {
             return Err(config_error(origin, "missing `domain`"));
         }
-        if self.tree.find_domain(domain).is_some() && !self.merge_domains {
+        if self.tree.find_domain(domain).is_some() && !self.options.merge_domains {
             let problem =
                 format!("duplicate domain `{domain}`; define it once, or set MERGE_DOMAIN_CONFIG=true");
             return Err(config_error(origin, problem));
@@ -140,11 +147,11 @@ impl DescriptorTreeLoader {
                     format!("invalid unit `{unit}`; use second, minute, hour, day, week, month or year");
                 return Err(problem);
             }
-            (false, Some(unit), None) => ConfiguredLimit::Zero(unit.period()),
+            (false, Some(unit), None) => ConfiguredLimit::Zero(unit.period(self.options.month_length)),
             (false, Some(unit), Some(limit)) => {
                 let mut path = self.tree.path_from_root(parent);
                 path.push(descriptor);
-                let period = unit.period();
+                let period = unit.period(self.options.month_length);
                 let mut rule = Rule::new(rule_name(&path), [WindowLimit { limit, period }]);
                 rule.count_by = CountBy::Descriptor;
                 self.tree.add_rule(rule)

@@ -15,7 +15,7 @@ use weir_config::{ConfigError, Origin};
 use weir_io::connector::Connector;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{DescriptorTreeLoader, RawDescriptor, RawLimit, config_error};
+use super::loader::{DescriptorTreeLoader, LoadOptions, RawDescriptor, RawLimit, config_error};
 use crate::descriptors::tree::{Descriptor, LimitPolicy};
 use crate::protocol::protobuf::{BytesCodec, Struct};
 use crate::protocol::unit::Unit;
@@ -202,8 +202,8 @@ async fn subscribe(
         }
         *backoff = BACKOFF.0;
         service.problems.set(Problem::XdsDisconnected, None);
-        let merge_domains = service.environment.merge_domains;
-        let update = run_blocking(move || load_resources(response.resources, merge_domains)).await;
+        let options = service.environment.load_options;
+        let update = run_blocking(move || load_resources(response.resources, options)).await;
         let error = update.as_ref().err().map(ToString::to_string);
         let rejection = error.clone().map(|error| (response.version_info.clone(), error));
         if rejection.is_some() && rejection == rejected {
@@ -238,8 +238,8 @@ fn first_request(xds: &XdsSettings) -> DiscoveryRequest {
     }
 }
 
-fn load_resources(resources: Vec<Any>, merge_domains: bool) -> ConfigUpdate {
-    let mut loader = DescriptorTreeLoader::new(merge_domains);
+fn load_resources(resources: Vec<Any>, options: LoadOptions) -> ConfigUpdate {
+    let mut loader = DescriptorTreeLoader::new(options);
     for Any { type_url, value } in resources {
         if type_url != TYPE_URL {
             return Err(resource_error(format!("unexpected type `{type_url}`")));
