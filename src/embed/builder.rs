@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Origin, SecretSources};
+use weir_config::{
+    CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, HostInfo, Layer, Origin, SecretSources,
+};
 
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};
@@ -51,7 +53,20 @@ impl RateLimiter {
     }
 }
 
-/// Reads a file that a gateway's rule names. Its content is part of the digest that nodes compare.
+/// Adds the consumers of a gateway's `consumers_file`, which rules may name. Returns the name of the file, if it was added.
+fn add_consumers_file(layer: &mut Layer) -> Option<String> {
+    let path = layer.consumers_file()?;
+    let name = path.to_string_lossy().into_owned();
+    let added =
+        read_rule_file(&path, CONSUMERS_FILE_BYTES_MAX).and_then(|text| layer.add_consumers(&name, &text));
+    // An embedded node authenticates nobody, so its host does not need the file unless a rule does.
+    added
+        .inspect_err(|error| weir_telemetry::log::warn!(%error, "ignoring `consumers_file`"))
+        .ok()?;
+    Some(name)
+}
+
+/// Reads a file that a gateway's configuration names. Its content is part of the digest that nodes compare.
 fn read_rule_file(path: &std::path::Path, bytes_max: usize) -> Result<String, ConfigErrors> {
     let problem = match weir_node::secrets::read_file(path, bytes_max + 1) {
         Ok(bytes) if bytes.len() <= bytes_max => return Ok(String::from_utf8_lossy(&bytes).into_owned()),
@@ -223,7 +238,9 @@ impl Builder {
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
         let is_unused = |key: &str| !USED_SECTIONS.iter().any(|used| key.starts_with(used));
-        layer.expand_secrets(&["Builder::config"], sources, is_unused);
+        let consumers_file = add_consumers_file(&mut layer);
+        let files = Vec::from_iter(["Builder::config"].into_iter().chain(consumers_file.as_deref()));
+        layer.expand_secrets(&files, sources, is_unused);
         layer.load_rule_files(read_rule_file)?;
         Ok(Config::resolve(layer, &surroundings)?)
     }

@@ -125,6 +125,27 @@ async fn a_shared_configuration_may_have_rules_that_the_application_does_not_use
 }
 
 #[tokio::test]
+async fn a_shared_configuration_may_name_the_consumers_of_its_consumers_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("consumers.yaml");
+    let start = async |plans: &str| {
+        let yaml = format!(
+            "consumers_file: {}\nupstreams: [{{name: app, targets: 'http://app'}}]\nall_routes: {{auth: on}}\n\
+             rules: [{{name: r, by: consumer, windows: 1/year, {plans}}}]",
+            path.display()
+        );
+        RateLimiter::local().config(yaml).start().await
+    };
+    let plans = "overrides: [{name: paid, for: ['group:paid', 'consumer:globex'], windows: 2/year}]";
+    assert!(admits(&start("").await.unwrap(), "r", "acme").await);
+    assert!(start(plans).await.unwrap_err().to_string().contains("paid"));
+    let consumers =
+        "consumers: [{name: acme, groups: [paid], keys: '${A_SECRET_OF_THE_GATEWAY}'}, {name: globex}]";
+    std::fs::write(&path, consumers).unwrap();
+    assert!(admits(&start(plans).await.unwrap(), "r", "acme").await);
+}
+
+#[tokio::test]
 async fn local_limiters_are_independent_and_work_at_once_in_every_mode() {
     let mut limiters = Vec::new();
     for mode in ["local", "gossip", "bounded"].repeat(10) {
