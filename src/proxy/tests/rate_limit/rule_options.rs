@@ -278,7 +278,7 @@ async fn bounded_rules_fail_as_each_of_them_says() {
     let upstream = scripted_upstream().await;
     let text = include_str!("../../../../docs/examples/fail-policy.yaml");
     let gateway = start_example_gateway(
-        &format!("bounded: {{allow_long_windows: true}}\n{text}"),
+        &text.replace("bounded:\n", "bounded:\n  allow_long_windows: true\n"),
         &upstream,
     );
     with_timeout(async {
