@@ -115,9 +115,7 @@ impl World {
     /// Starts a stopped node again as `host`. If it `restores`, it loads its last counts from a snapshot.
     pub(super) fn restart(&mut self, host: Host, restores: bool) {
         let index = host.index;
-        let snapshot = restores
-            .then(|| self.nodes[index].snapshot(self.now))
-            .unwrap_or_default();
+        let snapshot = restores.then(|| self.nodes[index].snapshot(self.now));
         let (evicted, rejected) = self.nodes[index].evicted_and_rejected_rows();
         self.faults.evicted += evicted;
         self.faults.refused += rejected;
@@ -125,7 +123,7 @@ impl World {
         let config = self.node_config();
         let mut node = Node::start(host, &config, clock, self.rng.random(), self.now);
         let now = node.now(self.now);
-        self.faults.restored += node.replication.restore(&snapshot, now) as u64;
+        self.faults.restored += node.replication.restore(&snapshot.unwrap_or_default(), now) as u64;
         self.nodes[index] = node;
         self.nodes[index].set_lease_wait(self.lease_wait);
         self.start_membership(index);

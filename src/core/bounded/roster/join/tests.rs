@@ -72,10 +72,7 @@ fn a_new_group_waits_for_every_listed_node_and_then_for_the_skew() {
     let [mut a, mut b, mut c] = ["a", "b", "c"].map(|node| start(node, 10, &["a", "b", "c"]));
     meet(&mut [&mut a, &mut b], 20);
     let reason = a.take(UnixMillis(1_000), UnixMillis(1_000)).unwrap_err();
-    assert!(
-        reason.to_string().contains("`weir roster forget c:7946`"),
-        "{reason}"
-    );
+    assert!(reason.to_string().contains("the listed name c:7946"), "{reason}");
     meet(&mut [&mut a, &mut b, &mut c], 2_000);
     for roster in [&mut a, &mut b, &mut c] {
         assert_eq!(divisor(roster, 2_000 + SKEW_MS), None);
