@@ -82,7 +82,10 @@ class Seller:
         return connection
 
     def call(self, node: int, name: str) -> int:
-        with closing(self.begin(node, name)) as connection:
+        return self.finish(self.begin(node, name), name)
+
+    def finish(self, connection: http.client.HTTPConnection, name: str) -> int:
+        with closing(connection):
             response = connection.getresponse()
         if response.status == 200:
             self.served[name] += 1
@@ -102,7 +105,7 @@ class Seller:
 
 
 def survive(seller: Seller, fault: str, rng: random.Random) -> None:
-    regulars = [seller.new_client(is_valid=True) for _ in range(3)]
+    regulars = [seller.new_client(is_valid=True) for _ in range(4)]
     newcomer, guesser = seller.new_client(is_valid=True), seller.new_client(is_valid=False)
     assert {seller.call(node, name) for node in range(NODES) for name in regulars} == {200}
     expires_at = time.monotonic() + TTL
@@ -123,8 +126,12 @@ def survive(seller: Seller, fault: str, rng: random.Random) -> None:
 
     wait_until("every node reports the backend", is_reported, seconds=90)
     wait_until("the approvals have expired", lambda: time.monotonic() > expires_at)
+    # The newcomer's key alone proves no outage, so the first approved key waits for its own failure.
+    first, *others = regulars
+    waiting = [seller.begin(node, first) for node in range(NODES)]
+    assert {seller.finish(connection, first) for connection in waiting} == {200}
     # A request that waits for a hanging backend ends only with a failed subrequest, 5 s later.
-    for name in regulars:
+    for name in others:
         began = time.monotonic()
         assert {seller.call(node, name) for node in range(NODES)} == {200}
         assert time.monotonic() < began + 5, f"{name} has waited for the backend"
