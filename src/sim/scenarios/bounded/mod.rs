@@ -256,13 +256,13 @@ fn end_faults(world: &mut World, scenario: &BoundedScenario) -> Result<(), Viola
     }
     let detection_time = FAILURE_DETECTION_TIME + gossip_delay(schedule) * 3;
     world.run_until(world.now() + detection_time)?;
-    if world.restart_superseded_nodes() {
-        world.run_until(world.now() + detection_time)?;
-    }
+    world.restart_superseded_nodes(detection_time)?;
     if world.has_unbounded_node() {
         let mode = SyncMode::Bounded;
         world.inject(&Fault::Switch { mode });
         world.run_until(world.now() + MODE_SWITCH_DELAY)?;
+        // A node that has never been in bounded mode had no roster until now.
+        world.restart_superseded_nodes(detection_time)?;
     }
     // Repeat until no roster lists a stopped node.
     let deadline = world.now() + NODE_REMOVAL_TIMEOUT;
@@ -370,8 +370,9 @@ impl World {
         })
     }
 
-    /// Restarts the nodes whose clock went back across a restart, as the manual says. Returns whether there were any.
-    fn restart_superseded_nodes(&mut self) -> bool {
+    /// Restarts the nodes whose clock went back across a restart, as the manual says. If there were any, waits for
+    /// `detection_time`.
+    fn restart_superseded_nodes(&mut self, detection_time: Duration) -> Result<(), Violation> {
         let is_superseded = |node: &usize| {
             let status = self.nodes[*node]
                 .bounded
@@ -386,7 +387,10 @@ impl World {
             self.inject(&Fault::Crash { node });
             self.inject(&Fault::Restart { node });
         }
-        !superseded.is_empty()
+        if superseded.is_empty() {
+            return Ok(());
+        }
+        self.run_until(self.now() + detection_time)
     }
 
     fn has_unbounded_node(&self) -> bool {
