@@ -89,6 +89,16 @@ struct RequestState {
     is_prefetch: bool,
 }
 
+impl RequestState {
+    /// Allows the next request at once. A gain is remembered until then, because its news can overtake an empty reply.
+    fn close_request(&mut self) {
+        *self = Self {
+            has_peer_gained: self.has_peer_gained,
+            ..Self::default()
+        };
+    }
+}
+
 impl<P: Copy + Ord> TokenExchange<P> {
     /// Creates the state of a row without transfers.
     #[must_use]
@@ -153,7 +163,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let gained = cumulative.saturating_sub(*known);
         *known += gained;
         if gained > 0 {
-            *entry_or_default(&mut self.open_requests, grantor) = RequestState::default();
+            entry_or_default(&mut self.open_requests, grantor).close_request();
         }
         gained
     }
@@ -166,24 +176,21 @@ impl<P: Copy + Ord> TokenExchange<P> {
             return gained;
         }
         let state = entry_or_default(&mut self.open_requests, grantor);
-        *state = if state.has_peer_gained {
-            RequestState::default()
-        } else {
-            RequestState {
-                is_peer_out_of_tokens: true,
-                retry_at: Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY)),
-                ..RequestState::default()
-            }
-        };
+        state.close_request();
+        if !state.has_peer_gained {
+            state.is_peer_out_of_tokens = true;
+            state.retry_at = Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY));
+        }
         gained
     }
 
     /// Stops treating `peer` as out of tokens. Called when the peer has received a grant or a handoff, or has been unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
-        match self.open_requests.iter_mut().find(|(other, _)| *other == peer) {
-            Some((_, state)) if state.is_peer_out_of_tokens => *state = RequestState::default(),
-            Some((_, state)) => state.has_peer_gained = state.attempts > 0,
-            None => {}
+        if let Some((_, state)) = self.open_requests.iter_mut().find(|(other, _)| *other == peer) {
+            if state.is_peer_out_of_tokens {
+                state.close_request();
+            }
+            state.has_peer_gained = true;
         }
     }
 
@@ -243,7 +250,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         // A peer keeps its last token from a prefetch, whose backoff must not delay a client request.
         for (_, state) in &mut self.open_requests {
             if need > 0 && state.is_prefetch {
-                *state = RequestState::default();
+                state.close_request();
             }
         }
         let states = self.open_requests.iter().map(|(_, state)| state);

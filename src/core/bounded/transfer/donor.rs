@@ -69,7 +69,13 @@ impl TokenTransfers {
         };
         let peer_request = (requester.id_hash(), request);
         let reply = transfers.handle_request(peer_request, has_priority, waiting, &mut account);
-        self.stats.granted += reply.granted - before;
+        let granted = reply.granted - before;
+        self.stats.granted += granted;
+        // The requester announces no tokens that its waiting request can spend, although another window may still deny that request.
+        if (1..=granted).contains(&request.need) {
+            transfers.record_peer_gain(requester.id_hash());
+            self.clear_exhausted(context, row);
+        }
         self.recompute_peer_hits(context, row);
         reply
     }

@@ -366,6 +366,10 @@ impl TokenTransfers {
         }
         context.counters.raise_and_wake(row, view.allowance, to);
         let left = to.saturating_sub(view.own);
+        // A woken request spends the tokens at once. Its demand would then take further ones from the waiting requests of peers.
+        if let Some(transfers) = self.rows.get_mut(&row) {
+            transfers.clear_met_demand(left);
+        }
         self.notify_tokens_available(context, row, view, left);
         left
     }

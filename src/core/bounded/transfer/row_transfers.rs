@@ -269,10 +269,18 @@ impl RowTransfers {
 
     /// Returns the tokens needed: the larger of the unexpired demand and `waiting`, the cost of the largest waiting request.
     pub(super) fn current_demand(&mut self, waiting: u64, left: u64, now: Duration) -> u64 {
-        if self.max_denied_cost <= left || self.demand_expires_at <= now {
+        self.clear_met_demand(left);
+        if self.demand_expires_at <= now {
             self.max_denied_cost = 0;
         }
         self.max_denied_cost.max(waiting)
+    }
+
+    /// Clears the recorded demand if `left` tokens meet it.
+    pub(super) fn clear_met_demand(&mut self, left: u64) {
+        if self.max_denied_cost <= left {
+            self.max_denied_cost = 0;
+        }
     }
 
     /// Returns whether this replica has admitted more hits since the last call. Grants to peers are not counted as hits. If
