@@ -122,6 +122,15 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
     }
 }
 
+#[test]
+fn tokens_that_a_peer_gains_after_an_empty_reply_are_spent() {
+    // In the first schedule, a second window keeps the peer from spending them. In the others, its news overtakes the reply.
+    for seed in [54_472, 64_203, 73_926] {
+        let report = run_seed(seed).unwrap_or_else(|violation| panic!("{violation}"));
+        assert!(!report.unjudged, "seed {seed}");
+    }
+}
+
 /// Returns the first seed and violation in which `sabotage` causes or permits over-admission.
 fn find_violation(sabotage: InjectedBug) -> Option<(u64, String)> {
     (0..env_number_or("WEIR_SABOTAGED", 4_000)).find_map(|seed| {

@@ -308,6 +308,21 @@ fn an_empty_reply_that_a_gain_has_overtaken_causes_one_more_request() {
 }
 
 #[test]
+fn an_empty_reply_does_not_count_after_a_later_one_with_tokens_left() {
+    let mut exchange = TokenExchange::<u8>::new();
+    let reply = |empty| TokenReply { granted: 1, empty };
+    exchange.set_largest_waiter(2);
+    assert_eq!(exchange.poll_asks(NOW, 0, (1, 1), [(1, 0)]).len(), 1);
+    exchange.handle_answer(1, reply(false), NOW);
+    exchange.handle_answer(1, reply(true), NOW);
+    assert!(!exchange.is_exhausted([1]));
+
+    assert_eq!(exchange.poll_asks(NOW, 1, (1, 1), [(1, 0)]).len(), 1);
+    exchange.handle_answer(1, reply(true), NOW);
+    assert!(exchange.is_exhausted([1]));
+}
+
+#[test]
 fn the_backoff_of_a_prefetch_delays_no_client_request() {
     let mut exchange = TokenExchange::<u8>::new();
     for (waiting, asks) in [(0, 1), (0, 0), (1, 1), (1, 0)] {
