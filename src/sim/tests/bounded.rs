@@ -131,6 +131,17 @@ fn tokens_that_a_peer_gains_after_an_empty_reply_are_spent() {
     }
 }
 
+#[test]
+fn a_demand_that_a_replicated_grant_has_met_takes_no_further_tokens() {
+    let window = "12/second".parse().expect("a valid limit");
+    let schedule = BoundedSchedule::quiet(6, window, RequestDistribution::Burst, 4);
+    for seed in [294, 590, 912] {
+        let report = BoundedScenario::from(schedule.clone()).run(seed);
+        let (report, _) = report.unwrap_or_else(|(violation, _)| panic!("seed {seed}: {violation}"));
+        assert_eq!(report.last, (12, 12), "seed {seed}");
+    }
+}
+
 /// Returns the first seed and violation in which `sabotage` causes or permits over-admission.
 fn find_violation(sabotage: InjectedBug) -> Option<(u64, String)> {
     (0..env_number_or("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
