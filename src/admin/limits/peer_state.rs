@@ -106,23 +106,28 @@ impl Survey {
         self.add_local_loads(limiter.key_loads());
     }
 
-    /// Like [`Survey::add_local_state`], but omits the loads that cannot be among the first `count` by `rank`. Returns how many
-    /// of the omitted limits are in use.
-    pub(crate) fn add_top_local_state(
+    /// Adds the loads of this node, except those that cannot be among the first `count` by `rank`. Returns how many of the
+    /// omitted limits are in use. Call [`Survey::add_local_denials`] first.
+    pub(crate) fn add_top_local_loads(
         &mut self,
         limiter: &Limiter,
         count: usize,
         rank: &dyn Fn(u64, u64) -> (u64, u64),
         now: UnixMillis,
     ) -> u64 {
-        self.add_local_denials(limiter, now);
         let known = self.loads.keys().copied().chain(self.denied_keys());
-        let (loads, omitted) = limiter.top_key_loads(known.collect(), count.max(1), rank, now);
+        let (loads, omitted) = limiter.top_key_loads(known.collect(), count.max(1), &[rank], now);
         self.add_local_loads(loads);
         omitted
     }
 
-    fn add_local_denials(&mut self, limiter: &Limiter, now: UnixMillis) {
+    /// Adds the bucket of `key` under the rule at `index`, which this process may never have used.
+    pub(crate) fn add_bucket(&mut self, index: usize, key: KeyHash) {
+        self.loads.entry((index, key)).or_default();
+    }
+
+    /// Adds the denials of this node.
+    pub(crate) fn add_local_denials(&mut self, limiter: &Limiter, now: UnixMillis) {
         for it in limiter.denied_keys().read(now) {
             let denials = self.denials_mut(it.rule, it.key, it.window);
             denials.local += it.count;

@@ -84,7 +84,11 @@ fn add_current_usage(limiter: &Limiter, rule_index: usize, tallies: &mut [Tally<
     let counters = limiter.counters();
     let rules = limiter.rules();
     let owners = RowOwnerIndex::new(limiter, &rules);
+    let (read_level, mut survey) = (limiter.bucket_level_reader(now), Survey::default());
     counters.for_each_live(|_, row| {
+        if read_level(&row).is_some_and(|(index, ..)| index == rule_index) {
+            survey.add_bucket(rule_index, row.key.key);
+        }
         let owner = owners.get(&row.key, now).filter(|_| row.key.window.end > now);
         let Some(owner) = owner.filter(|it| it.is_active_row && it.rule_index == rule_index) else {
             return;
@@ -104,7 +108,6 @@ fn add_current_usage(limiter: &Limiter, rule_index: usize, tallies: &mut [Tally<
             );
         }
     });
-    let mut survey = Survey::default();
     survey.add_local_state(limiter, now);
     Occupancy::for_each(limiter, &survey, now, |usage| {
         for tally in tallies.iter_mut().filter(|_| usage.rule_index == rule_index) {

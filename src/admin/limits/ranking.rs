@@ -22,6 +22,9 @@ use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 /// The usage value that represents 100% of a limit, in parts per million.
 const FULL_USAGE_PPM: u64 = 1_000_000;
 
+/// The bucket levels that are read beyond the length of a ranking. They make up for levels that a reset has made obsolete.
+const EXTRA_LEVELS: usize = 200;
+
 /// The order of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SortOrder {
@@ -87,8 +90,25 @@ pub(crate) async fn rank_most_used_limits(
             let (share, _, used) = order.rank(used, Some(limit), || 0);
             (share, used)
         };
-        let omitted = survey.add_top_local_state(limiter, max_rows, &rank_without_denials, now);
-        let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order));
+        survey.add_local_denials(limiter, now);
+        // The lowest level is on top. A bucket can have a level in each of two windows.
+        let (read_level, mut levels) = (limiter.bucket_level_reader(now), BinaryHeap::new());
+        let add_level = |row: &RowView| {
+            let Some((index, used, burst)) = read_level(row) else {
+                return;
+            };
+            let entry = (Reverse(rank_without_denials(used, burst)), index, row.key.key);
+            if levels.len() < 2 * max_rows + EXTRA_LEVELS {
+                levels.push(entry);
+            } else if let Some(mut lowest) = levels.peek_mut().filter(|lowest| entry < **lowest) {
+                *lowest = entry;
+            }
+        };
+        let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order), add_level);
+        for (_, index, key) in levels {
+            survey.add_bucket(index, key);
+        }
+        let omitted = survey.add_top_local_loads(limiter, max_rows, &rank_without_denials, now);
         let (live_usages, usages) = top_occupancies(limiter, &survey, now, (max_rows, order));
         entries.extend(usages);
         entries.sort_by_key(|entry| Reverse(entry.rank));
@@ -175,12 +195,13 @@ fn is_limit_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: 
 }
 
 /// Returns the number of counter rows in current windows, and the `max_rows` highest-ranked rows. Uses a heap of `max_rows`
-/// entries to keep memory use small.
+/// entries to keep memory use small. Passes companion rows, such as bucket levels, to `visit_companion`.
 fn top_windows(
     limiter: &Limiter,
     survey: &Survey,
     now: UnixMillis,
     (max_rows, order): (usize, SortOrder),
+    mut visit_companion: impl FnMut(&RowView),
 ) -> (u64, Vec<RankedEntry>) {
     let (rules, counters) = (limiter.rules(), limiter.counters());
     let owners = RowOwnerIndex::new(limiter, &rules);
@@ -201,7 +222,10 @@ fn top_windows(
     // The least used row is on top of the heap. On a tie, the row in the earlier table slot ranks higher.
     let (mut live, mut top) = (0, BinaryHeap::with_capacity(max_rows + 1));
     counters.for_each_live(|row, view| {
-        if view.key.window.end <= now || view.key.rule.is_companion() || view.key.rule == RuleId::RESETS {
+        if view.key.rule.is_companion() {
+            return visit_companion(&view);
+        }
+        if view.key.window.end <= now || view.key.rule == RuleId::RESETS {
             return;
         }
         live += 1;

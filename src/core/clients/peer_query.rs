@@ -255,9 +255,10 @@ impl Clients<'_> {
         let resolve = |(id, key): &(u64, u128)| Some((*indices.get(id)?, KeyHash(*key)));
         let wanted: BTreeSet<_> = query.keys.iter().filter_map(resolve).collect();
         let top_count = usize::from(query.top_key_count.min(SurveyQuery::REPLY_ENTRIES_MAX));
+        let by_share = |used: u64, size: u64| (used.min(size).saturating_mul(1_000) / size.max(1), used);
         let (candidates, _) =
             self.limiter
-                .top_key_loads(wanted.clone(), top_count, &|used, _| (0, used), now);
+                .top_key_loads(wanted.clone(), top_count, &[&|used, _| (0, used), &by_share], now);
         let loads = candidates.into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;
             let is_wanted = wanted.contains(&(load.rule, load.key));
@@ -276,12 +277,21 @@ impl Clients<'_> {
                 tokens_used: bucket.map_or(0, |state| state.limit.saturating_sub(state.remaining)),
             };
             let used = requests.in_flight + requests.queued + requests.tokens_used;
-            (used > 0).then_some((Reverse((is_wanted, used)), requests))
+            let slots = states.iter().find(|state| state.is_concurrency());
+            let limits = [(bucket, requests.tokens_used), (slots, requests.in_flight)].into_iter();
+            let share = limits
+                .filter_map(|(state, used)| Some(by_share(used, state?.limit)))
+                .max();
+            (used > 0).then_some((Reverse((is_wanted, used)), Reverse(share), requests))
         });
         let mut loads: Vec<_> = loads.collect();
-        loads.sort_unstable_by_key(|(rank, _)| *rank);
+        // The query does not state the order of its ranking, so each order gets half of the reply.
+        loads.sort_unstable_by_key(|(amount, ..)| *amount);
+        if let Some(rest) = loads.get_mut(wanted.len() + top_count.div_ceil(2)..) {
+            rest.sort_by_key(|(_, share, _)| *share);
+        }
         let count = (wanted.len() + top_count).min(SurveyQuery::REPLY_ENTRIES_MAX.into());
         let top_loads = loads.into_iter().take(count);
-        top_loads.map(|(_, requests)| requests).collect()
+        top_loads.map(|(.., requests)| requests).collect()
     }
 }

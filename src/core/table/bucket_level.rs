@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use weir_rules::{CompanionKind, KeyHash, SyncMode, UnixMillis, Window};
 
+use super::RowView;
 use super::register::Registers;
 use super::storage::register_format::{
     LEVEL_EPOCH_START_BITS, LEVEL_VERSION_MAX, TIME_BITS, TIME_MAX, WindowLengthClass, bucket_full_at,
@@ -288,6 +289,12 @@ impl Registers<'_> {
                 .limit,
         )
     }
+}
+
+/// Returns the time that a level's `row` stores, without regard to its labels or to the key's other rows.
+pub(crate) fn stored_full_at(row: &RowView, mode: SyncMode) -> UnixMillis {
+    let peers = if mode == SyncMode::Local { 0 } else { row.peers };
+    bucket_full_at(row.key.window, row.own.max(peers))
 }
 
 fn is_in_debt(full_at: UnixMillis, scale: LevelScale, now: UnixMillis) -> bool {

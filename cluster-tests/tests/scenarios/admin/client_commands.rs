@@ -92,7 +92,7 @@ pub(super) async fn run_weir(node: &Node, args: &[&str]) -> Result<String, Strin
         .ok_or_else(|| text(output.stderr))
 }
 
-async fn send_request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
+pub(super) async fn send_request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
     let mut connection = RawConnection::open(node.proxy_address())
         .await
         .expect("the node listens");
@@ -102,7 +102,7 @@ async fn send_request(node: &Node, target: &str, api_key: &str, headers: &str) -
         .expect("the node answers")
 }
 
-async fn restart_all(cluster: &mut Cluster) {
+pub(super) async fn restart_all(cluster: &mut Cluster) {
     for at in 0..cluster.nodes.len() {
         cluster.nodes[at].terminate();
         assert!(cluster.nodes[at].await_exit().await.success());

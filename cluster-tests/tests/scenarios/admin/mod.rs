@@ -6,6 +6,7 @@
 //! - `client_commands`: the commands about single clients.
 //! - `command_claims`: their claims against generated traffic.
 //! - `scaling_claims`: the same while the cluster is scaled, with shadow rules and names with spaces.
+//! - `rankings`: the most used limits and the denials, after restarts and without a gossip key.
 //! - `usage_reports`: usage reports.
 //! - `usage_reports_generated`: usage reports under generated schedules.
 //! - `several_readings`: the bills and counts of requests that select several plans or keys.
@@ -15,6 +16,7 @@
 mod client_commands;
 mod command_claims;
 mod former_keys;
+mod rankings;
 mod redaction;
 mod runtime_limits;
 mod scaling_claims;

@@ -51,7 +51,7 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
         .map(|name| search_terms(node.limiter(), name))
         .unwrap_or_default();
     let question = HistoryQuery::Denials(query.clone());
-    let replies = ask_all_nodes(
+    let mut replies = ask_all_nodes(
         &**node,
         &question,
         UnixMillis(query.since),
@@ -71,6 +71,7 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
             "Without a gossip key, other nodes neither send nor search the names of clients and consumers."
                 .to_owned(),
         );
+        align_consumers(node.limiter(), &mut replies.answers);
     }
     let mut denials = merge_denials(&replies.answers);
     let total = denials.len() as u64;
@@ -94,7 +95,8 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
             .client_keys
             .as_ref()
             .is_none_or(|keys| cause.key.is_some_and(|it| keys.contains(&it)));
-        let needs_names = !is_found_by_key || cause.consumer.is_some() || cause.address.is_some();
+        let is_named = cause.consumer.is_some() || cause.address.is_some();
+        let needs_names = !is_found_by_key || cause.key.is_none() && is_named;
         record.is_exact &=
             replies.missing.is_empty() && record.first_at >= since && !(lacks_names && needs_names);
         record.is_exact |= query.request_id.is_some();
@@ -106,6 +108,33 @@ pub(crate) async fn list(node: &Arc<dyn Node>, params: &HistoryParams) -> Result
         missing: replies.missing.into_iter().collect(),
         notes,
     })
+}
+
+/// Gives all denials of a key the same consumer if some of them lack it, as those of peers do without a gossip key.
+///
+/// The consumer is kept only if the rule counts by it. Under other rules, the unnamed requests may be another consumer's.
+fn align_consumers(limiter: &Limiter, replies: &mut [(String, DenialsReply)]) {
+    let without_consumer = |cause: &DenialCause| DenialCause {
+        consumer: None,
+        ..cause.clone()
+    };
+    let mut consumers = BTreeMap::<_, BTreeSet<_>>::new();
+    for record in replies.iter().flat_map(|(_, reply)| &reply.records) {
+        let known = consumers.entry(without_consumer(&record.cause)).or_default();
+        known.insert(record.cause.consumer.clone());
+    }
+    let rules = limiter.rules();
+    let by_consumer = rules
+        .iter()
+        .filter(|(_, rule)| rule.count_by.has_part(&CountBy::Consumer));
+    let by_consumer: BTreeSet<_> = by_consumer.map(|(_, rule)| &rule.name).collect();
+    for record in replies.iter_mut().flat_map(|(_, reply)| &mut reply.records) {
+        let (known, cause) = (&consumers[&without_consumer(&record.cause)], &mut record.cause);
+        if cause.key.is_some() && known.contains(&None) {
+            let consumer = known.last().filter(|_| by_consumer.contains(&cause.rule));
+            cause.consumer = consumer.cloned().flatten();
+        }
+    }
 }
 
 /// Returns the keys of the client `name` under all rules. Uses a blocking thread, because it can search all consumers.

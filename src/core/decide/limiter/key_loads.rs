@@ -3,15 +3,20 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use weir_rules::{KeyHash, RuleId, UnixMillis};
+use weir_rules::{CompanionKind, KeyHash, RuleId, UnixMillis};
 
 use super::Limiter;
 use crate::decide::rules::compiled::RuleTable;
 use crate::decide::rules::non_window::NonWindowLimits;
 use crate::lease::pool::{Pool, PoolKey};
+use crate::table::RowView;
+use crate::table::bucket_level::stored_full_at;
 
 /// The number of candidates beyond the length of a ranking. They make up for outdated estimates, and for keys with several pools.
 const EXTRA_CANDIDATES: usize = 2_000;
+
+/// Returns the sort key of a limit from its usage and its size. The highest is first.
+type Rank<'a> = &'a dyn Fn(u64, u64) -> (u64, u64);
 
 /// The requests of one key under one rule on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +53,8 @@ impl Limiter {
         sum_by_key(loads)
     }
 
-    /// Like [`Limiter::key_loads`], but only for `keys` and the candidates for a ranking of `count` keys. Also returns the
-    /// number of omitted limits that are in use. `rank` gets the estimated usage and the size of a limit.
+    /// Like [`Limiter::key_loads`], but only for `keys` and the candidates for a ranking of `count` keys by any of `ranks`.
+    /// Also returns the number of omitted limits that are in use.
     ///
     /// Nothing is scanned if `count` is zero.
     #[doc(hidden)]
@@ -58,7 +63,7 @@ impl Limiter {
         &self,
         mut keys: BTreeSet<(usize, KeyHash)>,
         count: usize,
-        rank: &dyn Fn(u64, u64) -> (u64, u64),
+        ranks: &[Rank<'_>],
         now: UnixMillis,
     ) -> (Vec<KeyLoad>, u64) {
         let (table, pools) = (self.table.load(), self.counters.pools());
@@ -66,19 +71,22 @@ impl Limiter {
         if count > 0 {
             let owners = pool_owners(&table);
             // The lowest rank is on top.
-            let mut top = BinaryHeap::new();
+            let mut tops = vec![BinaryHeap::new(); ranks.len()];
+            let length = count.saturating_add(EXTRA_CANDIDATES / ranks.len().max(1));
             pools.for_each(|id, pool| {
                 let Some(owner) = owners.get(&id.rule) else { return };
                 let used = pool.estimated_usage(now);
                 omitted += u64::from(used > 0);
-                let entry = (Reverse(rank(used, pool.shape().capacity)), (owner.rule, id.key));
-                if top.len() < count.saturating_add(EXTRA_CANDIDATES) {
-                    top.push(entry);
-                } else if let Some(mut lowest) = top.peek_mut().filter(|lowest| entry < **lowest) {
-                    *lowest = entry;
+                for (top, rank) in tops.iter_mut().zip(ranks) {
+                    let entry = (Reverse(rank(used, pool.shape().capacity)), (owner.rule, id.key));
+                    if top.len() < length {
+                        top.push(entry);
+                    } else if let Some(mut lowest) = top.peek_mut().filter(|lowest| entry < **lowest) {
+                        *lowest = entry;
+                    }
                 }
             });
-            keys.extend(top.into_iter().map(|(_, key)| key));
+            keys.extend(tops.into_iter().flatten().map(|(_, key)| key));
         }
         let mut loads = Vec::new();
         for (index, key) in keys {
@@ -91,6 +99,29 @@ impl Limiter {
             }
         }
         (sum_by_key(loads), omitted)
+    }
+
+    /// Returns a function that recognizes the rows with the level of a bucket that is not full. They include the buckets that
+    /// only peers, or an earlier process, have used.
+    ///
+    /// The function returns the rule's index, an estimate of the missing tokens, and the burst. It reads no other row, so the
+    /// estimate can be too high after a reset, and wrong just after a change of the rate.
+    #[doc(hidden)]
+    pub fn bucket_level_reader(&self, now: UnixMillis) -> impl Fn(&RowView) -> Option<(usize, u64, u64)> {
+        let table = self.table.load();
+        let buckets = table.all_non_window_limits().filter_map(|(rule, limits)| {
+            let bucket = limits.bucket_definition()?;
+            Some((bucket.id.companion(CompanionKind::BucketLevel), (rule, bucket)))
+        });
+        let buckets: BTreeMap<_, _> = buckets.collect();
+        move |row| {
+            let (rule, bucket) = buckets.get(&row.key.rule)?;
+            let full_at = Some(stored_full_at(row, bucket.mode)).filter(|at| *at > now)?;
+            let shape = bucket.shape_of(&self.counters, row.key.key, now);
+            let missing = full_at.since(now).as_millis() * u128::from(shape.tokens_per_period);
+            let missing = missing.div_ceil(shape.period_millis.max(1).into());
+            Some((*rule, missing.min(shape.capacity.into()) as u64, shape.capacity))
+        }
     }
 }
 
@@ -170,14 +201,14 @@ mod tests {
     fn a_ranking_has_a_bounded_number_of_candidates_and_counts_the_rest() {
         let limiter = crowded_limiter();
         let by_share = |used, size| (100 * used / size, used);
-        let (loads, omitted) = limiter.top_key_loads(BTreeSet::new(), 10, &by_share, NOW);
+        let (loads, omitted) = limiter.top_key_loads(BTreeSet::new(), 10, &[&by_share], NOW);
         assert_eq!(loads.len(), 10 + EXTRA_CANDIDATES);
         assert_eq!(loads.len() as u128 + u128::from(omitted), KEYS + 1);
         assert!(loads.iter().any(|load| load.rule == 1));
         let refilled_at = UnixMillis(NOW.0 + 3_600_000);
         assert_eq!(
             limiter
-                .top_key_loads(BTreeSet::new(), 10, &by_share, refilled_at)
+                .top_key_loads(BTreeSet::new(), 10, &[&by_share], refilled_at)
                 .1,
             0
         );
@@ -186,7 +217,7 @@ mod tests {
     #[test]
     fn single_keys_are_read_without_a_scan() {
         let keys = [(0, KeyHash(5)), (1, KeyHash(5)), (2, KeyHash(5))];
-        let (loads, _) = crowded_limiter().top_key_loads(keys.into(), 0, &|_, _| panic!("a scan"), NOW);
+        let (loads, _) = crowded_limiter().top_key_loads(keys.into(), 0, &[&|_, _| panic!("a scan")], NOW);
         assert_eq!(
             Vec::from_iter(loads.iter().map(|load| (load.rule, load.key))),
             keys[..1]
@@ -194,15 +225,15 @@ mod tests {
     }
 
     #[test]
-    fn a_survey_gets_the_requested_keys_and_then_the_busiest() {
+    fn a_survey_gets_the_requested_keys_then_the_busiest_and_then_the_most_exhausted() {
         let limiter = crowded_limiter();
         let query = SurveyQuery {
             keys: vec![(tier_id(&limiter.rules()[0]).0, 9_999)],
-            top_key_count: 3,
+            top_key_count: 4,
             ..SurveyQuery::default()
         };
         let loads = limiter.clients().answer_query(&query, NOW).key_loads;
         let tokens: Vec<_> = loads.iter().map(|load| (load.key, load.tokens_used)).collect();
-        assert_eq!(tokens, [(9_999, 1), (9_000, 10), (8_000, 9), (7_000, 8)]);
+        assert_eq!(tokens, [(9_999, 1), (9_000, 10), (8_000, 9), (7, 1), (7_000, 8)]);
     }
 }
