@@ -1,5 +1,6 @@
 //! Starts the parts of a [`Gateway`], runs them until a signal arrives, and stops them in order.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -162,8 +163,12 @@ impl Gateway {
             limiter.counters().keep_ended(Some(Window { start, end }));
         }
         let admin = AdminListener::bind(config.admin.listen).await;
-        let admin =
-            admin.with_context(|| format!("cannot listen on {} for the admin API", config.admin.listen))?;
+        let admin = admin.with_context(|| {
+            format!(
+                "cannot listen on {} for the admin API (`--admin`)",
+                config.admin.listen
+            )
+        })?;
 
         let objects = match config.kubernetes.enabled {
             true => Some(KubernetesWatcher::start(&config, Arc::clone(&limiter)).await?),
@@ -389,9 +394,11 @@ fn start_proxy(
     } else {
         watch::channel(true).1
     };
-    let proxy = Proxy::start(&shared, &is_open).with_context(|| {
-        let addresses: Vec<_> = config.listen.iter().map(|one| one.address.to_string()).collect();
-        format!("cannot listen on {}", addresses.join(", "))
+    let proxy = Proxy::start(&shared, &is_open).map_err(|error| match error.kind() {
+        ErrorKind::AddrInUse | ErrorKind::AddrNotAvailable | ErrorKind::PermissionDenied => {
+            anyhow::anyhow!("{error}; choose another address with `--listen`, or `listen` in the file")
+        }
+        _ => anyhow::Error::new(error).context("cannot start the proxy"),
     })?;
     Ok((proxy, Arc::clone(shared.metrics())))
 }

@@ -36,6 +36,8 @@ pub struct ClusterBuilder {
     config_yaml: String,
     /// Whether the configuration file sets the listen address, instead of a flag.
     is_listen_address_in_config: bool,
+    /// Whether the configuration file sets the seeds, instead of flags.
+    are_seeds_in_config: bool,
     /// The Kong configuration that every node runs instead of the upstream and limit flags.
     kong_yaml: Option<String>,
     gossip_proxy_rng_seed: Option<u64>,
@@ -58,6 +60,7 @@ impl ClusterBuilder {
             args: Vec::new(),
             config_yaml: String::new(),
             is_listen_address_in_config: false,
+            are_seeds_in_config: false,
             kong_yaml: None,
             gossip_proxy_rng_seed: None,
             host_count: 0,
@@ -161,6 +164,15 @@ impl ClusterBuilder {
         }
     }
 
+    /// Takes the seeds of the first nodes from the configuration file instead of flags.
+    #[must_use]
+    pub fn seeds_from_config(self) -> Self {
+        Self {
+            are_seeds_in_config: true,
+            ..self
+        }
+    }
+
     /// Runs each node on its own host in a [`Network`] of `hosts` hosts. The caller's runtime must be single-threaded.
     #[must_use]
     pub fn on_hosts(self, hosts: usize) -> Self {
@@ -252,7 +264,7 @@ impl ClusterBuilder {
                 )
             })
             .collect();
-        let seed_flags = seed_flags(&nodes);
+        let seed_flags = seed_flags(if self.are_seeds_in_config { &[] } else { &nodes });
         let mut cluster = Cluster {
             nodes: nodes
                 .into_iter()
@@ -308,7 +320,13 @@ impl ClusterBuilder {
         if self.kong_yaml.is_some() {
             flag("--kong", directory.join(KONG_FILE).display().to_string());
         } else {
-            flag("--upstream", format!("http://{}", upstream.address()));
+            if !self
+                .config_yaml
+                .lines()
+                .any(|line| line.starts_with("upstreams:"))
+            {
+                flag("--upstream", format!("http://{}", upstream.address()));
+            }
             flag("--sync-mode", self.sync_mode.to_owned());
         }
         if let Some(limit) = self.rate_limit.as_ref().filter(|_| self.kong_yaml.is_none()) {

@@ -44,6 +44,9 @@ fn usage_error_tip(args: &[OsString], error: &Error) -> Option<String> {
         (ErrorKind::InvalidSubcommand, "reload") => {
             "to reload the configuration, send SIGHUP: `kill -HUP PID` or `systemctl reload weir`"
         }
+        (ErrorKind::InvalidSubcommand, "validate" | "test") | (ErrorKind::UnknownArgument, "-t") => {
+            "to validate a configuration, run `weir check --config FILE`"
+        }
         (ErrorKind::InvalidSubcommand, "top") => {
             "to list the clients closest to their limits, run `weir limits top`"
         }
@@ -80,13 +83,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_is_answered_with_what_may_have_been_meant() {
+    fn a_mistaken_command_line_gets_a_tip() {
         let refusal = |line: &str| {
             let args: Vec<_> = line.split(' ').map(OsString::from).collect();
             Cli::parse_args(&args).unwrap_err().to_string()
         };
         for (line, tip) in [
             ("weir reload", "SIGHUP"),
+            ("weir validate", "`weir check --config"),
+            ("weir -t", "`weir check --config"),
             ("weir run weir.yaml", "`--config weir.yaml`"),
             ("weir check --json kong.yml", "`--kong kong.yml`"),
             ("weir run http://h:1", "`--upstream http://h:1`"),

@@ -3,9 +3,9 @@
 //! A section records each error in the [`ErrorCollector`] and continues, so that one pass finds all errors.
 
 use super::setting::Setting;
-use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean_or};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin};
 use crate::diagnostics::key_path::KeyPath;
-use crate::diagnostics::suggestions::find_key_synonym;
+use crate::diagnostics::suggestions::{misplaced_value_remedy, unknown_key_remedy};
 use crate::text::scalars::{BadValue, sanitize_for_message};
 use crate::tree::{MapEntry, Node, Value};
 
@@ -65,7 +65,8 @@ impl<'a> Section<'a> {
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
                 let error = node.not_mapping_error();
-                report.error(&at, error.problem, error.remedy);
+                let remedy = misplaced_value_remedy(&at.path).map_or(error.remedy, str::to_owned);
+                report.error(&at, error.problem, remedy);
                 &[]
             }
         };
@@ -283,7 +284,7 @@ impl<'a> Section<'a> {
         self.errors.error(&self.locate(key), problem, remedy);
     }
 
-    /// Reports the keys that were never read, and suggests the most similar known key for each.
+    /// Reports the keys that were never read, and suggests a correction for each.
     pub(crate) fn finish(self) {
         for entry in self.entries {
             if self.known_keys.contains(&&*entry.key) {
@@ -293,13 +294,7 @@ impl<'a> Section<'a> {
                 origin: entry.key_origin.clone(),
                 path: self.key_path(&entry.key),
             };
-            let remedy = match find_key_synonym(&entry.key, &self.known_keys) {
-                Some(key) => format!("did you mean `{key}`?"),
-                None => {
-                    let valid_keys = format!("valid keys are {}", self.known_keys.join(", "));
-                    did_you_mean_or(&entry.key, &self.known_keys, &valid_keys)
-                }
-            };
+            let remedy = unknown_key_remedy(&self.at.path, &entry.key, &self.known_keys);
             let problem = format!("unknown key `{}`", sanitize_for_message(&entry.key));
             self.errors.error(&at, problem, remedy);
         }

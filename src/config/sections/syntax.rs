@@ -12,7 +12,7 @@ use weir_rules::{CountBy, Hits, OverflowPolicy, RuleError, SyncMode, WindowLimit
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
 use crate::text::scalars::{
-    BadValue, fail, integer_parser, invalid, parse_socket_addr, sanitize_for_message,
+    BadValue, fail, integer_parser, invalid, parse_name, parse_socket_addr, sanitize_for_message,
 };
 
 /// The maximum length of a route or target path, far above any handwritten one.
@@ -50,6 +50,19 @@ pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Resul
 pub(crate) fn parse_hits(text: &str) -> Result<Hits, BadValue> {
     let hits = integer_parser(1..=Hits::MAX)(text)?;
     Ok(Hits::try_new(hits).expect("the range is that of hits"))
+}
+
+/// Parses a reference to an upstream, where other proxies take the address of a server.
+pub(crate) fn parse_upstream_name(text: &str) -> Result<String, BadValue> {
+    if !text.contains(':') {
+        return parse_name(text);
+    }
+    let problem = format!(
+        "`{}` is not the name of an upstream",
+        sanitize_for_message(&redact_url(text))
+    );
+    let remedy = "add the server to the top-level list, as in `upstreams: [{name: app, targets: [URL]}]`, and write `app` here";
+    fail(problem, remedy)
 }
 
 /// Parses a server URL: `http://HOST[:PORT][/PATH]`, or the same with `https`.

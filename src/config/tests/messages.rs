@@ -13,7 +13,7 @@ fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {
         ),
         (
             "admin: {port: 1}",
-            "w.yaml:3:9: admin.port: unknown key `port`; valid keys are listen, token",
+            "w.yaml:3:9: admin.port: unknown key `port`; did you mean `listen`?",
         ),
         (
             "log: info",

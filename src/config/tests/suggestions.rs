@@ -93,6 +93,38 @@ fn the_vocabulary_of_other_gateways_gets_a_suggestion() {
 }
 
 #[test]
+fn a_misplaced_key_is_sent_to_its_section_unless_that_is_a_guess() {
+    for (text, expected) in [
+        ("seeds: [a:7946]", "move it to `cluster.seeds`"),
+        ("proxy: {seeds: [a:7946]}", "move it to `cluster.seeds`"),
+        ("mode: local", "move it to `sync.mode` or `rules[].mode`"),
+        ("limits: {rules: []}", "move it to the top level"),
+        ("rate_limit: 5/minute", "move it to `rules[].windows`"),
+        (
+            "routes: [{name: a, respond: {}, rate: 5/s}]",
+            "the rule's `route`",
+        ),
+        (
+            "rules: [{name: a, rate: 5/s, status: 503}]",
+            "`rules[].denied.status`",
+        ),
+        (
+            "rules: [{name: a, rate: 5/s, nodelay: true}]",
+            "only with `queue`",
+        ),
+        ("routes: [{name: a, respond: {}, timeout: 5s}]", "valid keys are"),
+        ("proxy: {timeout: 5s}", "valid keys are"),
+        ("name: a", "valid keys are"),
+    ] {
+        let found = collect_config_errors(&prepend_base_yaml(text));
+        assert!(
+            matches!(&found[..], [one] if one.contains(expected)),
+            "{text}: {found:?}"
+        );
+    }
+}
+
+#[test]
 fn sizes_ports_and_log_levels_take_their_usual_forms() {
     let read = |text: &str| Config::from_yaml("w.yaml", &prepend_base_yaml(text)).unwrap();
     for (size, bytes) in [

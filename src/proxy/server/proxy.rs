@@ -42,7 +42,7 @@ impl Proxy {
         shared.upstreams.load_tls().map_err(io::Error::other)?;
         let bound = ListenerSet::default();
         let listeners = bound.reconcile(&[], &config.listen, count);
-        let listeners = listeners.map_err(|error| io::Error::new(error.source.kind(), error))?;
+        let listeners = listeners.map_err(|failure| io::Error::new(failure.error.kind(), failure))?;
         let generation = ConfigGeneration {
             shared: Arc::clone(shared).into(),
             listeners,

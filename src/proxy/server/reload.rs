@@ -84,8 +84,7 @@ pub struct NextGeneration {
 }
 
 impl From<BindError> for ReloadError {
-    fn from(BindError { address, source }: BindError) -> Self {
-        let error = source;
+    fn from(BindError { address, error }: BindError) -> Self {
         Self::Listen { address, error }
     }
 }

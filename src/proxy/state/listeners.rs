@@ -22,10 +22,10 @@ pub(crate) struct BoundListener {
 
 /// A failure to bind a listening address.
 #[derive(Debug, Error)]
-#[error("cannot listen on {address}: {source}")]
+#[error("cannot listen on {address}: {error}")]
 pub(crate) struct BindError {
     pub(crate) address: SocketAddr,
-    pub(crate) source: io::Error,
+    pub(crate) error: io::Error,
 }
 
 /// All listeners that may have an open socket.
@@ -87,9 +87,9 @@ impl ListenerSet {
                 Err(error)
             }
         });
-        let (address, sockets) = bound.map_err(|source| BindError {
+        let (address, sockets) = bound.map_err(|error| BindError {
             address: configured,
-            source,
+            error,
         })?;
         let listening = Arc::new(BoundListener {
             configured_address: configured,

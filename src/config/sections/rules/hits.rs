@@ -148,9 +148,18 @@ fn read_costs_by_method(
     mut section: Section<'_>,
     hits: impl Fn(&str) -> Result<Hits, BadValue> + Copy,
 ) -> Vec<(Method, Spanned<Hits>)> {
+    let parse_cost = |text: &str| {
+        hits(text).map_err(|mut error| {
+            if text == "0" {
+                error.remedy +=
+                    "; to let clients read their quota for free, add a route with `respond: {quota: true}`";
+            }
+            error
+        })
+    };
     let mut methods = Vec::new();
     for key in section.keys() {
-        let found = section.value(key, hits);
+        let found = section.value(key, parse_cost);
         match parse_method(key) {
             Ok(method) => methods.extend(found.map(|found| (method, found))),
             Err(BadValue { problem, remedy }) => section.reject(key, problem, remedy),

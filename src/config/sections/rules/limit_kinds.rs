@@ -43,7 +43,11 @@ fn read_token_bucket(
     let parse_burst = integer_parser(1..=keys::BURST_MAX);
     let burst = section.value("burst", allow_dollar_amounts(counts_money, &parse_burst));
     if section.has("burst") && !section.has("rate") {
-        let remedy = "set `rate`, such as `10/second`, or remove this key";
+        // A window beside the rate would still cap the burst.
+        let remedy = match section.has("windows") {
+            true => "replace `windows` with `rate` (or `--limit` with `--rate`), or remove this key",
+            false => "set `rate`, such as `10/second`, or remove this key",
+        };
         section.reject("burst", "requires `rate`", remedy);
     }
     let rate = rate.filter(|_| burst.is_some() || !section.has("burst"))?;

@@ -17,7 +17,8 @@ use crate::sections::routes::values::{
     exact_path_parser, parse_header_value, parse_redirect_host, parse_redirect_status, parse_regex,
     parse_response_body, parse_scheme, parse_status, parse_upstream_host, path_prefix_parser,
 };
-use crate::text::scalars::{fail, parse_name};
+use crate::sections::syntax::parse_upstream_name;
+use crate::text::scalars::fail;
 
 /// The keys that are valid only on a route that forwards to an upstream.
 const FORWARDING_KEYS: [&str; 10] = [
@@ -50,7 +51,7 @@ impl RouteReader<'_> {
             section.require("upstream", remedy);
         }
         // Read every action, whichever the route has, so that all their keys are marked as known.
-        let upstream = section.value("upstream", parse_name);
+        let upstream = section.value("upstream", parse_upstream_name);
         upstreams.extend(upstream.clone());
         let mirrors = self.read_mirrors(section, upstreams);
         let forward = Forward {

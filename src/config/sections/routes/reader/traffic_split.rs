@@ -5,7 +5,7 @@ use crate::model::routes::route::{Forward, Mirror, RouteAction, SplitAction, Wei
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::parse_error_status;
-use crate::text::scalars::parse_name;
+use crate::sections::syntax::parse_upstream_name;
 
 /// The maximum number of upstreams in a traffic split, four times the limit of Gateway API. Each request scans all of them.
 pub(super) const SPLIT_UPSTREAMS_MAX: usize = 64;
@@ -21,7 +21,7 @@ impl RouteReader<'_> {
         forward: &Forward,
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Option<RouteAction> {
-        let elements = section.values_or_sections("upstreams", parse_name)?;
+        let elements = section.values_or_sections("upstreams", parse_upstream_name)?;
         let at = section.locate("upstreams");
         check_count(self.report, &at, elements.len(), SPLIT_UPSTREAMS_MAX, "upstreams");
         let elements = elements.into_iter().take(SPLIT_UPSTREAMS_MAX);
@@ -59,7 +59,7 @@ impl RouteReader<'_> {
             }
             ListItem::Section(section) => section,
         };
-        let name = section.value("name", parse_name);
+        let name = section.value("name", parse_upstream_name);
         let weight = section.read(&keys::SPLIT_WEIGHT);
         let status = section.value("status", parse_error_status);
         let headers = self.read_header_changes(&mut section, "request_headers");
@@ -88,7 +88,7 @@ impl RouteReader<'_> {
         section: &mut Section<'_>,
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Vec<Mirror> {
-        let elements = section.values_or_sections("mirror", parse_name);
+        let elements = section.values_or_sections("mirror", parse_upstream_name);
         let elements = elements.unwrap_or_default();
         let at = section.locate("mirror");
         check_count(self.report, &at, elements.len(), MIRRORS_MAX, "mirrors");
@@ -97,7 +97,7 @@ impl RouteReader<'_> {
                 ListItem::Value(name) => (name, 1000),
                 ListItem::Section(mut section) => {
                     section.require("upstream", "set it to the name of an upstream");
-                    let upstream = section.value("upstream", parse_name);
+                    let upstream = section.value("upstream", parse_upstream_name);
                     let share = section.read(&keys::MIRROR_FRACTION);
                     section.finish();
                     (upstream?, share)
