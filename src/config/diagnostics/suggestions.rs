@@ -10,6 +10,9 @@ use crate::sections::root::ROOT;
 /// A key that more sections have is too generic to tell which of them was meant.
 const SUGGESTED_SECTIONS_MAX: usize = 3;
 
+const RULES_REMEDY: &str =
+    "limits go in the top-level list `rules`, as in `rules: [{name: per-client, windows: 5/minute}]`";
+
 /// Keys of Weir, each with the names that other products use.
 const KEY_SYNONYMS: [(&str, &[&str]); 15] = [
     (
@@ -40,6 +43,7 @@ pub(crate) fn unknown_key_remedy(path: &KeyPath, unknown: &str, known: &[&str]) 
         }
         "paths" | "location" if known.contains(&"matches") => Some("use `matches: [{path_prefix: PATH}]`"),
         "nodelay" if known.contains(&"burst") => Some("remove it: a rule delays requests only with `queue`"),
+        "limit" | "rate_limit" if known.contains(&"rules") => Some(RULES_REMEDY),
         _ => None,
     };
     let similar = find_key_synonym(unknown, known).or_else(|| closest_name(unknown, known.iter().copied()));
@@ -52,9 +56,7 @@ pub(crate) fn unknown_key_remedy(path: &KeyPath, unknown: &str, known: &[&str]) 
 
 /// Returns the remedy for a value at `path` that is not a mapping, if it probably belongs elsewhere.
 pub(crate) fn misplaced_value_remedy(path: &KeyPath) -> Option<&'static str> {
-    let remedy =
-        "limits go in the top-level list `rules`, as in `rules: [{name: per-client, windows: 5/minute}]`";
-    (*path == KeyPath::from("limits")).then_some(remedy)
+    (*path == KeyPath::from("limits")).then_some(RULES_REMEDY)
 }
 
 /// Looks for `unknown` in the sections directly within `section`, and then at the first two levels of the file.

@@ -99,7 +99,8 @@ fn a_misplaced_key_is_sent_to_its_section_unless_that_is_a_guess() {
         ("proxy: {seeds: [a:7946]}", "move it to `cluster.seeds`"),
         ("mode: local", "move it to `sync.mode` or `rules[].mode`"),
         ("limits: {rules: []}", "move it to the top level"),
-        ("rate_limit: 5/minute", "move it to `rules[].windows`"),
+        ("rate_limit: 5/minute", "the top-level list `rules`"),
+        ("windows: 5/minute", "move it to `rules[].windows`"),
         (
             "routes: [{name: a, respond: {}, rate: 5/s}]",
             "the rule's `route`",
