@@ -84,6 +84,11 @@ def routes_by_header(report: Report, browser: Browser) -> None:
             ("the allowed site", own, "restricted", [("DELETE", version), ("DELETE", {})], [200, 0], ["DELETE"]),
             ("the allowed site", own, "open", [("DELETE", version), ("DELETE", {})], [200, 200], ["DELETE"] * 2),
         ]
+        unknown = {"x-api-version": "3"}
+        cases += [
+            ("the allowed site with another value", own, "restricted", [("DELETE", unknown)], [0], []),
+            ("another site with another value", other, "restricted", [("DELETE", unknown)], [200], ["DELETE"]),
+        ]
         calls = [("DELETE", {}), ("GET", version), ("DELETE", version)]
         for name in ("open", "restricted"):
             cases.append(("another site", other, name, calls, [200, 200, 0], ["DELETE", "GET"]))

@@ -3,15 +3,20 @@
 //! A browser caches the answer for the URL, and applies it to every method that it lists (Fetch standard, "CORS-preflight
 //! cache"). Those methods can have other routes, so an answer must not allow more than they do.
 //!
-//! A preflight names the headers of its request, but not their values. A route that matches on such a header is assumed to get
-//! the request, and the answer is not cached if another value would lead to a stricter route.
+//! A preflight names the headers of its request, but not their values, so the request can reach one of several routes. A route
+//! that approves it answers, and the answer is not cached if another one is stricter. A write that then reaches a route which
+//! does not allow it is rejected.
 
 use std::collections::HashSet;
 
-use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS};
+use http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION,
+    CONTENT_TYPE,
+};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use weir_config::RouteConfig;
 use weir_config::request::path::RequestPath;
+use weir_config::request::routing::MatchCandidate;
 
 use super::request::context::RequestContext;
 use crate::route::policy::cors::{Cors, split_names};
@@ -27,7 +32,7 @@ const COMMON_METHODS: [Method; 6] = [
     Method::DELETE,
 ];
 
-/// A preflight request.
+/// A preflight, or the request that follows one.
 pub(super) struct Preflight<'r, 'c> {
     pub(super) context: &'r RequestContext<'c>,
     pub(super) path: &'r RequestPath<'r>,
@@ -67,11 +72,7 @@ impl<'c> Preflight<'_, 'c> {
     /// Returns the response headers of the route at `index`, which has the settings `cors`.
     #[cold]
     pub(super) fn answer(&self, index: usize, cors: &Cors, announced: Option<&Method>) -> HeaderMap {
-        // The only purpose of a route for OPTIONS alone is to answer for others.
-        let mut conditions = self.context.shared().config().routes[index].matches.iter();
-        let fallback = conditions
-            .all(|it| it.methods[..] == [Method::OPTIONS])
-            .then_some(cors);
+        let fallback = self.answers_for_others(index).then_some(cors);
         let requested = self.requested_headers();
         let refusing_route = |method: &Method, answering: &Cors| {
             let route = self.route_by_headers(method, &requested, fallback);
@@ -100,6 +101,39 @@ impl<'c> Preflight<'_, 'c> {
         headers
     }
 
+    /// Returns whether an actual request has reached the route `matched`, which does not allow it, although another value of a
+    /// header leads to a route that would have approved its preflight.
+    #[cold]
+    pub(super) fn was_approved_for_other_route(&self, matched: MatchedRoute<'_>) -> bool {
+        let (method, headers) = (self.request.method, self.request.headers);
+        let allows = |cors: Option<&Cors>| cors.is_some_and(|it| it.allows_request(method, headers));
+        if self.context.is_forward_auth || allows(self.cors(matched)) {
+            return false;
+        }
+        let options = self.route_without_headers(&Method::OPTIONS);
+        let fallback = options.filter(|it| self.answers_for_others(it.route));
+        if allows(self.cors(matched).or(fallback.and_then(|it| self.cors(it)))) {
+            return false;
+        }
+        let by_headers = self.routes_by_headers(method, &headers.keys().cloned().collect(), None);
+        let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
+        // A route without CORS settings may be selected by a header that no script has set.
+        if !routes.is_empty() && self.cors(matched).is_some() {
+            let request = &MatchInput {
+                headers: &HeaderMap::new(),
+                ..*self.request
+            };
+            routes.extend(self.route_of(request));
+        }
+        routes.into_iter().any(|route| allows(self.cors(route)))
+    }
+
+    /// Returns whether the route at `index` matches only OPTIONS, so that its only purpose is to answer for others.
+    fn answers_for_others(&self, index: usize) -> bool {
+        let mut conditions = self.context.shared().config().routes[index].matches.iter();
+        conditions.all(|it| it.methods[..] == [Method::OPTIONS])
+    }
+
     /// Returns whether the headers `names` choose among several routes for `method`, of which one allows less than `answering`.
     fn can_select_stricter_route(
         &self,
@@ -108,7 +142,8 @@ impl<'c> Preflight<'_, 'c> {
         answering: &Cors,
         fallback: Option<&Cors>,
     ) -> bool {
-        let mut routes = self.routes_by_headers(method, names, fallback);
+        let by_headers = self.routes_by_headers(method, names, fallback);
+        let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
         if routes.is_empty() {
             return false;
         }
@@ -125,20 +160,35 @@ impl<'c> Preflight<'_, 'c> {
         !cors.is_some_and(|cors| cors.allows_as_much_as(answering, method, self.request.headers))
     }
 
-    /// Returns the route that a request with the headers `names` is assumed to select by them. Each value can have a route with
-    /// its own origins, so the first route that allows the origin is preferred.
+    /// Returns the route that a request with the headers `names` is assumed to take, if their values matter: the first that
+    /// approves it, preferably with credentials.
     fn route_by_headers(
         &self,
         method: &Method,
         names: &HashSet<HeaderName>,
         fallback: Option<&Cors>,
     ) -> Option<MatchedRoute<'c>> {
-        let routes = self.routes_by_headers(method, names, fallback);
-        let allows_origin = |route: &&MatchedRoute<'_>| {
-            let cors = self.cors(**route).or(fallback);
-            cors.is_some_and(|cors| cors.allows_origin(self.request.headers))
-        };
-        routes.iter().find(allows_origin).or(routes.first()).copied()
+        let by_headers = self.routes_by_headers(method, names, fallback);
+        let first = by_headers.first()?.matched();
+        let settings = |route: MatchedRoute<'_>| self.cors(route).or(fallback);
+        // Other values lead to the route without such conditions. A header that is there to select a route outweighs that
+        // route's `*`. Scripts send the two common headers for other reasons.
+        let is_selector =
+            |name: &HeaderName| names.contains(name) && name != CONTENT_TYPE && name != AUTHORIZATION;
+        let has_selector = by_headers.iter().any(|it| it.depends_on_value(is_selector));
+        let rest = self.route_without_headers(method).filter(|route| {
+            by_headers
+                .iter()
+                .all(|it| it.depends_on_value(|name| names.contains(name)))
+                && settings(*route).is_some_and(|cors| cors.lists_origins() || !has_selector)
+        });
+        let routes = by_headers.iter().map(|it| it.matched()).chain(rest);
+        let approving = routes.filter_map(|route| {
+            let cors = settings(route).filter(|it| it.approves(method, self.request.headers))?;
+            Some((!cors.allows_credentials(), route))
+        });
+        let best = approving.min_by_key(|(lacks_credentials, _)| *lacks_credentials);
+        Some(best.map_or(first, |(_, route)| route))
     }
 
     /// Returns the routes that a request can select by the headers `names`.
@@ -150,7 +200,7 @@ impl<'c> Preflight<'_, 'c> {
         method: &Method,
         names: &HashSet<HeaderName>,
         fallback: Option<&Cors>,
-    ) -> Vec<MatchedRoute<'c>> {
+    ) -> Vec<&'c MatchCandidate> {
         if names.is_empty() {
             return Vec::new();
         }
@@ -165,17 +215,19 @@ impl<'c> Preflight<'_, 'c> {
             .into_iter();
         found
             .filter(|it| self.cors(it.matched()).or(fallback).is_some() || !it.depends_on_value(is_unknown))
-            .map(|it| it.matched())
             .collect()
     }
 
     /// Returns the route of a request with `method` for the same URL, if it has only the headers of the preflight.
     fn route_without_headers(&self, method: &Method) -> Option<MatchedRoute<'c>> {
-        let shared = self.context.shared();
-        let lookup = &MatchInput {
+        self.route_of(&MatchInput {
             method,
             ..*self.request
-        };
+        })
+    }
+
+    fn route_of(&self, lookup: &MatchInput<'_>) -> Option<MatchedRoute<'c>> {
+        let shared = self.context.shared();
         Some(match shared.paths.may_have_readings(self.path) {
             true => shared.route_table().resolve(self.path, lookup).ok()??.matched,
             false => shared.route(lookup)?.1,

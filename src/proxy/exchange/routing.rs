@@ -16,7 +16,7 @@ use crate::local_reply::Rejection;
 use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::{Captures, MatchTarget, RequestAttrs};
-use crate::route::policy::cors::requested_method;
+use crate::route::policy::cors::{is_preflighted_write, requested_method};
 use crate::route::{
     ActionInput, Destination, DirectResponse, MatchInput, MatchedRoute, PolicyContext, RequestHost,
     RouteOutcome, RouteState, is_misdirected, may_keep_dot_segments,
@@ -96,6 +96,11 @@ pub(super) fn route<'r, 'c>(
     if let Some(cors) = route.admit((request.method(), request.headers()), &visitor, marks)? {
         let headers = preflight.answer(hit.route, cors, requested.as_ref());
         return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));
+    }
+    if is_preflighted_write(request.method(), request.headers(), host)
+        && preflight.was_approved_for_other_route(hit)
+    {
+        return Err(Rejection::Forbidden("this route does not allow the request's origin").into());
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(RoutedRequest {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ORIGIN, VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, CONTENT_TYPE, COOKIE, ORIGIN, VARY,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use weir_config::{CorsConfig, OriginMatch, Origins};
@@ -17,6 +17,12 @@ const WILDCARD: HeaderValue = HeaderValue::from_static("*");
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 /// The methods that browsers send whether or not a preflight lists them (Fetch standard, "CORS-safelisted method").
 const SAFELISTED_METHODS: [Method; 3] = [Method::GET, Method::HEAD, Method::POST];
+/// The content types that browsers send without a preflight (Fetch standard, "CORS-safelisted request-header").
+const SAFELISTED_CONTENT_TYPES: [&str; 3] = [
+    "application/x-www-form-urlencoded",
+    "multipart/form-data",
+    "text/plain",
+];
 
 /// The CORS settings of a route, with the request-independent header values precomputed.
 pub(crate) struct Cors {
@@ -57,6 +63,10 @@ impl Cors {
         self.lists_all_headers
     }
 
+    pub(crate) fn lists_origins(&self) -> bool {
+        matches!(self.config.origins, Origins::These(_))
+    }
+
     /// Returns whether these settings allow the origin of `request`.
     pub(crate) fn allows_origin(&self, request: &HeaderMap) -> bool {
         match &self.config.origins {
@@ -71,6 +81,33 @@ impl Cors {
         !self.lists_methods || self.config.methods.contains(method) || SAFELISTED_METHODS.contains(method)
     }
 
+    pub(crate) fn allows_credentials(&self) -> bool {
+        self.config.credentials && self.lists_origins()
+    }
+
+    /// Returns whether these settings allow the origin and the headers that the `preflight` names, with `method`.
+    pub(crate) fn approves(&self, method: &Method, preflight: &HeaderMap) -> bool {
+        self.allows_origin(preflight)
+            && self.allows_method(method)
+            && self.allows_headers(preflight.get(ACCESS_CONTROL_REQUEST_HEADERS))
+    }
+
+    /// Returns whether these settings allow the origin, the method and the cookies of an actual `request`.
+    pub(crate) fn allows_request(&self, method: &Method, request: &HeaderMap) -> bool {
+        self.allows_origin(request)
+            && self.allows_method(method)
+            && (self.allows_credentials() || !request.contains_key(COOKIE))
+    }
+
+    fn allows_headers(&self, names: Option<&HeaderValue>) -> bool {
+        self.allowed_headers
+            .as_ref()
+            .zip(names)
+            .is_none_or(|(own, names)| {
+                split_names(names).all(|name| split_names(own).any(|it| it.eq_ignore_ascii_case(name)))
+            })
+    }
+
     /// Returns the methods that the settings name.
     pub(crate) fn methods(&self) -> &[Method] {
         &self.config.methods
@@ -78,24 +115,15 @@ impl Cors {
 
     /// Returns whether these settings allow `method` wherever the answer of `other` to the preflight `request` would.
     pub(crate) fn allows_as_much_as(&self, other: &Self, method: &Method, request: &HeaderMap) -> bool {
-        let allows_credentials =
-            |cors: &Self| cors.config.credentials && matches!(cors.config.origins, Origins::These(_));
         let granted = other
             .allowed_headers
             .as_ref()
             .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
-        let allows_headers = self
-            .allowed_headers
-            .as_ref()
-            .zip(granted)
-            .is_none_or(|(own, granted)| {
-                split_names(granted).all(|name| split_names(own).any(|it| it.eq_ignore_ascii_case(name)))
-            });
         !other.allows_origin(request)
             || (self.allows_origin(request)
                 && self.allows_method(method)
-                && allows_headers
-                && (allows_credentials(self) || !allows_credentials(other)))
+                && self.allows_headers(granted)
+                && (self.allows_credentials() || !other.allows_credentials()))
     }
 
     /// Returns the response headers for a preflight with the headers in `request`. Lists only the methods that `is_allowed` accepts.
@@ -164,6 +192,36 @@ pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
     method == Method::OPTIONS
         && headers.contains_key(ORIGIN)
         && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+}
+
+/// Returns whether a request to `host` is a write from another origin, which a browser sends only after a preflight.
+pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &str) -> bool {
+    let is_form = |value: &HeaderValue| {
+        let essence = value
+            .as_bytes()
+            .split(|byte| *byte == b';')
+            .next()
+            .unwrap_or_default();
+        (SAFELISTED_CONTENT_TYPES.iter()).any(|it| essence.trim_ascii().eq_ignore_ascii_case(it.as_bytes()))
+    };
+    let is_write = match *method {
+        Method::GET | Method::HEAD | Method::OPTIONS => false,
+        Method::POST => !headers.get(CONTENT_TYPE).is_none_or(is_form),
+        _ => true,
+    };
+    let is_foreign = |origin: &HeaderValue| {
+        let authority = origin
+            .as_bytes()
+            .rsplit(|byte| *byte == b'/')
+            .next()
+            .unwrap_or_default();
+        // A proxy in front can have changed the host.
+        !authority.eq_ignore_ascii_case(host.as_bytes())
+            && headers
+                .get("sec-fetch-site")
+                .is_none_or(|site| site != "same-origin")
+    };
+    is_write && headers.get(ORIGIN).is_some_and(is_foreign)
 }
 
 /// Returns the method that the script will use, if the request is a preflight.

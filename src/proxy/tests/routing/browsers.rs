@@ -125,6 +125,11 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
     let answers = route("answers", "methods: [OPTIONS],", "own");
     let by_value = route("grpc", "headers: {x-v: grpc},", "off");
     let by_presence = route("internal", "headers: {x-v: {present: true}},", "off");
+    let by_type = route(
+        "grpc-web",
+        "headers: {content-type: application/grpc-web},",
+        "own",
+    );
     let listed = open.replace("max_age", "headers: [x-a, x-v], max_age");
     // The last column is the lifetime of an approval.
     for (routes, origin, method, headers, expected) in [
@@ -150,6 +155,15 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
         (&[&second, &first, &open], "third", "PUT", "x-v", None),
         (&[&by_value, &open], "other", "PUT", "x-v", Some("9")),
         (&[&by_presence, &open], "other", "PUT", "x-v", None),
+        (
+            &[&second, &route("rest", "", "other")],
+            "other",
+            "PUT",
+            "x-v",
+            Some("0"),
+        ),
+        (&[&by_presence, &own], "own", "PUT", "x-v", None),
+        (&[&by_type, &open], "other", "PUT", "content-type", Some("0")),
     ] {
         let routes: String = routes.iter().map(|route| route.as_str()).collect();
         let yaml = format!("routing: {{tolerant_upstreams: true}}\nroutes: [{routes}]");
@@ -165,6 +179,63 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
                 .and(response.header("access-control-max-age"));
             assert_eq!(approved.as_deref(), expected, "{yaml}\n{request}");
         }
+    }
+}
+
+#[tokio::test]
+async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_write() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let yaml = "routes:
+- {name: old, upstream: up, headers: {x-v: '1'}, cors: {origins: 'http://own', methods: [GET], headers: [x-v]}}
+- {name: new, upstream: up, headers: {x-v: '2'}, cors: {origins: 'http://own', methods: [PUT], headers: [x-v, x-new]}}
+- {name: partner, upstream: up, headers: {x-v: partner}, cors: {origins: 'http://partner', credentials: true}}
+- {name: canary, upstream: up, headers: {x-canary: 'yes'}}
+- {name: public, upstream: up, path: /public, cors: {}}
+- {name: rest, upstream: up, cors: {origins: 'http://other'}}";
+    let gateway = Gateway::start(upstream.address, yaml);
+    let preflight = "OPTIONS / HTTP/1.1\r\nHost: a\r\nOrigin: http://own\r\n\
+                     Access-Control-Request-Method: PUT\r\nAccess-Control-Request-Headers: x-new,x-v\r\n\r\n";
+    let response = with_timeout(gateway.send_request(preflight)).await;
+    assert_eq!(
+        response.header("access-control-allow-methods").as_deref(),
+        Some("PUT")
+    );
+    assert_eq!(
+        response.header("access-control-allow-headers").as_deref(),
+        Some("x-v,x-new")
+    );
+
+    for (request, origin, headers, status) in [
+        ("PUT /", "own", "x-v: 2", 200),
+        ("PUT /", "own", "x-v: 1", 403),
+        ("PUT /", "own", "x-v: junk", 403),
+        ("PUT /", "other", "x-v: junk", 200),
+        ("PUT /", "other", "x-v: 2", 403),
+        ("DELETE /", "partner", "x-v: partner\r\ncookie: a=1", 200),
+        (
+            "POST /",
+            "partner",
+            "x-v: junk\r\ncontent-type: application/json",
+            403,
+        ),
+        // No preflight for another route has let these through.
+        ("PUT /", "a", "x-v: 2", 200),
+        ("PUT /", "own", "x-v: junk\r\nsec-fetch-site: same-origin", 200),
+        ("PUT /", "third", "x-v: 2", 200),
+        ("PUT /", "other", "x-canary: yes", 200),
+        ("GET /", "partner", "x-v: junk", 200),
+        (
+            "POST /",
+            "partner",
+            "x-v: junk\r\ncontent-type: text/plain; charset=utf-8",
+            200,
+        ),
+        ("DELETE /public", "partner", "x-v: junk\r\ncookie: a=1", 200),
+    ] {
+        let request =
+            format!("{request} HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n{headers}\r\n\r\n");
+        let response = with_timeout(gateway.send_request(&request)).await;
+        assert_eq!(response.status(), status, "{request}");
     }
 }
 
