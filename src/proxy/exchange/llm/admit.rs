@@ -67,7 +67,7 @@ pub(crate) async fn admit<'c>(
         (Some(meter), Some(body)) => {
             let may_request_usage = llm.injects_include_usage && call.endpoint == Endpoint::Completions;
             edit = body.include_usage_edit.as_ref().filter(|_| may_request_usage);
-            meter.record_request(call.model.as_deref().unwrap_or_default(), edit.is_some());
+            meter.record_request(&path, call.model.as_deref().unwrap_or_default(), edit.is_some());
         }
         (None, _) => {}
     }

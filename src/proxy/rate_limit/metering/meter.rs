@@ -15,7 +15,7 @@ use weir_telemetry::clock::wall_clock;
 use super::metrics::Estimate;
 use super::{GroupBills, MeteredRules};
 use crate::protocol::body::RequestBody;
-use crate::rate_limit::usage::{PromptEstimator, UsageEventFilter, UsageScanner};
+use crate::rate_limit::usage::{ApiPath, PromptEstimator, UsageEventFilter, UsageScanner};
 use crate::telemetry::access_log::{AccessEntry, LlmUsage};
 
 /// The statuses that a proxy returns when its upstream times out: the standard 504, and Cloudflare's 524.
@@ -92,8 +92,11 @@ impl ResponseCostMeter {
         self.free_charges.push(charge);
     }
 
-    /// Records the requested `model`, and whether Weir has added `include_usage` to the request.
-    pub(crate) fn record_request(&mut self, model: &str, has_added_usage: bool) {
+    /// Records the requested `path` and `model`, and whether Weir has added `include_usage` to the request.
+    pub(crate) fn record_request(&mut self, path: &ApiPath, model: &str, has_added_usage: bool) {
+        if path.is_input_only {
+            self.scanner.set_input_only();
+        }
         self.scanner.set_default_model(model);
         self.filter = has_added_usage.then(Box::default);
     }

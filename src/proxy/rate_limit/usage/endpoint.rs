@@ -126,6 +126,9 @@ const ENDPOINTS: [(Method, &[&str], Endpoint); 9] = [
 /// The actions that count tokens for the model before them in the path: that of Bedrock, and those of Gemini and Vertex AI.
 const FREE_ACTIONS: [&str; 3] = ["count-tokens", "countTokens", "computeTokens"];
 
+/// The path segments of the endpoints that generate no tokens, at OpenAI, Alibaba Cloud, Jina and Pinecone.
+const INPUT_ONLY_SEGMENTS: [&str; 4] = ["embeddings", "embed", "rerank", "classify"];
+
 /// A request path, decoded as the most lenient server would read it.
 pub(crate) struct ApiPath {
     pub(crate) endpoint: Endpoint,
@@ -133,6 +136,8 @@ pub(crate) struct ApiPath {
     pub(crate) prefix: String,
     /// Whether the path has `;` parameters. Some servers end the path there.
     pub(crate) has_parameters: bool,
+    /// Whether all tokens of a call are input.
+    pub(crate) is_input_only: bool,
     /// Whether the endpoint is in [`ENDPOINTS`].
     is_listed: bool,
 }
@@ -163,8 +168,13 @@ impl ApiPath {
         };
         let (endpoint, prefix) = found.unwrap_or((unlisted, path));
         let chat = strip_segments(prefix, "chat").filter(|_| endpoint == Endpoint::Completions);
+        // Before a listed endpoint, a segment can be the name of a deployment.
+        let mut segments = path
+            .rsplit('/')
+            .take(if found.is_some() { 1 } else { usize::MAX });
         Self {
             endpoint,
+            is_input_only: !may_end_early && segments.any(|it| INPUT_ONLY_SEGMENTS.contains(&it)),
             // An Azure deployment can have the name `chat`.
             prefix: chat
                 .filter(|rest| strip_segments(rest, "deployments").is_none())
@@ -266,6 +276,23 @@ mod tests {
         ] {
             let found = ApiPath::new(&Method::POST, path);
             assert_eq!((found.endpoint, found.model()), (endpoint, model), "{path}");
+        }
+    }
+
+    #[test]
+    fn a_path_tells_that_a_call_generates_no_tokens() {
+        for (path, expected) in [
+            ("/v1/embeddings", true),
+            ("/api/v1/services/rerank/text-rerank/text-rerank", true),
+            ("/openai/deployments/embed/chat/completions", false),
+            ("/v1/chat/completions;/embed", false),
+            ("/v1/embed/../responses", false),
+        ] {
+            assert_eq!(
+                ApiPath::new(&Method::POST, path).is_input_only,
+                expected,
+                "{path}"
+            );
         }
     }
 }

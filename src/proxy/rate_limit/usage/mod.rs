@@ -66,6 +66,11 @@ impl UsageScanner {
         self.observed.model.push(model.as_bytes());
     }
 
+    /// Declares that all tokens are input, whatever the response contains.
+    pub(crate) fn set_input_only(&mut self) {
+        self.observed.is_input_only = true;
+    }
+
     /// Scans the next part of the body.
     pub fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {

@@ -28,7 +28,7 @@ pub struct ObservedUsage {
     pub has_error: bool,
     /// Whether a choice has a `finish_reason`.
     pub has_finish_reason: bool,
-    /// Whether the response has embeddings or rankings, so that all its tokens are input.
+    /// Whether the call is for embeddings or rankings, so that all its tokens are input.
     pub is_input_only: bool,
     /// How far the body has been read.
     pub position: BodyPosition,
@@ -243,7 +243,7 @@ impl ObservedUsage {
             false => 0,
         });
         let has_additional_run = self.model_runs.iter().any(|run| run.is_additional);
-        let input = input.or(from_total).or(has_additional_run.then_some(0))?
+        let input = input.max(from_total).or(has_additional_run.then_some(0))?
             + self.count(UsageField::ToolUse).unwrap_or(0);
         let all_input = input + cache_read + cache_write;
         let output = output.max(total.unwrap_or(0).saturating_sub(all_input));

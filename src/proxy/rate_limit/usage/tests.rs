@@ -124,6 +124,10 @@ fn tokens_count_wherever_a_server_reports_them() {
         ),
         (usage(r#""output_tokens":150,"total_tokens":150"#), [0, 0, 0, 150]),
         (
+            r#"{"data":[{"embedding":[0.1]}],"usage":{"prompt_tokens":0,"total_tokens":150}}"#.to_owned(),
+            [150, 0, 0, 0],
+        ),
+        (
             r#"{"data":[{"embedding":[0.1]}],"usage":{"total_tokens":150}}"#.to_owned(),
             [150, 0, 0, 0],
         ),
