@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use weir_admin::TierSelection;
 use weir_auth::Consumer;
+use weir_config::request::routing::normalize_host;
 use weir_config::{ClientAttributes, Config, RuleSelector};
 use weir_core::clients::{has_non_client_key, parent_rule_name};
 use weir_core::{
@@ -62,6 +63,11 @@ pub(super) fn for_each_folded_identity(
         .zip(texts)
         .map(|(part, text)| match part {
             KeyPart::Body(_) => folding.fold(text).ok().map(Into::into),
+            KeyPart::CountBy(CountBy::Header(header))
+                if header == "host" && parse_address(text).is_none() =>
+            {
+                Some(normalize_host(text))
+            }
             _ => config.normalize_key_value(part, text),
         })
         .collect();

@@ -1,11 +1,14 @@
 //! Finds and migrates the bans and client limits of version 0.6.0, whose keys kept the accents and spaces of account names.
+//!
+//! Also finds those that versions up to 0.8.0 stored for one spelling of a host. They are not migrated, which would widen them.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 use weir_admin::Node as _;
+use weir_config::request::routing::normalize_host;
 use weir_core::clients::{FormerRecord, KeyChange, Override, OverrideKind, family_id};
-use weir_core::{ClientName, IdentityHasher, KeyHash, KeyPart, PartOrder, Rule};
+use weir_core::{ClientName, CountBy, Identity, IdentityHasher, KeyHash, KeyPart, PartOrder, Rule};
 use weir_proxy::body_field::Folding;
 
 use super::client_names::{folding_of, for_each_folded_identity};
@@ -99,11 +102,16 @@ impl NodeParts {
 
     /// Returns the keys of each client that `name` can stand for, if they differ.
     fn key_changes(&self, rule: &Rule, name: &str) -> Vec<KeyChange> {
+        let config = self.config.load();
+        let hasher = IdentityHasher::new(config.identity_key());
+        if matches!(&rule.count_by, CountBy::Header(header) if header == "host") {
+            let hosts = [name, &normalize_host(name)];
+            let [former, current] = hosts.map(|host| hasher.hash(&Identity::Header(host.as_bytes())));
+            return Vec::from_iter((former != current).then_some(KeyChange { former, current }));
+        }
         if !self.counts_accounts(rule) {
             return Vec::new();
         }
-        let config = self.config.load();
-        let hasher = IdentityHasher::new(config.identity_key());
         let [former, current] = [Folding::Text, Folding::Account].map(|folding| {
             let mut keys = Vec::new();
             for order in [PartOrder::Sorted, PartOrder::Configured] {

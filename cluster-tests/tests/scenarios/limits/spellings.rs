@@ -355,18 +355,55 @@ async fn a_call_of_envoy_and_every_spelling_of_its_check_share_a_counter() {
     }
 }
 
-/// `weir limits` stores a record under the name as it is given, as the checks of version 0.8.0 counted it.
+async fn run_limits_command(cluster: &Cluster, command: &str) -> String {
+    let args = Vec::from_iter(["limits"].into_iter().chain(command.split(' ')));
+    let output = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &args).await;
+    assert!(output.status.success(), "{command}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+async fn check_key(service: SocketAddr, rule: &str, key: &str) -> (u16, Option<u64>) {
+    let request = check(&format!("rule={rule}"))
+        .header("x-weir-key", key)
+        .body(Full::default());
+    status_and_remaining(&send(service, request.unwrap()).await.unwrap())
+}
+
 #[tokio::test]
-async fn a_ban_or_a_limit_for_one_spelling_of_a_host_applies_to_checks_with_that_spelling() {
+async fn commands_find_a_host_by_any_spelling() {
     let (cluster, [.., service]) = start_node(BY_HOST, "").await;
-    for command in [
-        "ban r Admin.test:8443 --for 1d",
-        "ban r old.test --for 1d",
-        "set r 5/year --client Shop.test",
+    assert_eq!(
+        check_key(service, "r", "Shop.test:8443").await,
+        (200, Some(LIMIT - 1))
+    );
+    run_limits_command(&cluster, "set r 5/year --client Shop.test:8443").await;
+    assert_eq!(check_key(service, "r", "shop.test").await, (200, Some(3)));
+    run_limits_command(&cluster, "reset r SHOP.test").await;
+    assert_eq!(check_key(service, "r", "Shop.test:8443").await, (200, Some(4)));
+    run_limits_command(&cluster, "ban r shop.test:443 --for 1d").await;
+    assert_eq!(check_key(service, "r", "shop.test.").await, (429, Some(0)));
+    let shown = run_limits_command(&cluster, "show Shop.test:8443").await;
+    assert!(shown.contains("banned"), "{shown}");
+}
+
+/// Version 0.8.0 stored a record under the host as it was given, which is still the key of any other header's value.
+#[tokio::test]
+async fn a_stored_ban_or_limit_for_one_spelling_of_a_host_applies_to_checks_with_that_spelling() {
+    let rules = format!("{BY_HOST}}}, {{name: other, by: 'header:x-other', windows: 9/year");
+    let (cluster, [.., service]) = start_node(&rules, "").await;
+    for (host, command) in [
+        ("Admin.test:8443", "ban r --for 1d"),
+        ("old.test", "ban r --for 1d"),
+        ("Shop.test", "set r 5/year"),
     ] {
-        let args = Vec::from_iter(["limits"].into_iter().chain(command.split(' ')));
-        let output = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &args).await;
-        assert!(output.status.success(), "{output:?}");
+        check_key(service, "other", host).await;
+        let found = cluster.nodes[0]
+            .fetch_admin_json(&format!("/v1/clients?name={host}"))
+            .await
+            .unwrap();
+        let mut windows = found["windows"].as_array().unwrap().iter();
+        let key = &windows.find(|it| it["rule"] == "other").unwrap()["key"];
+        run_limits_command(&cluster, &format!("{command} --key {}", key.as_str().unwrap())).await;
     }
     for (host, expected) in [
         ("Admin.test:8443", (429, Some(0))),
@@ -374,8 +411,11 @@ async fn a_ban_or_a_limit_for_one_spelling_of_a_host_applies_to_checks_with_that
         ("Old.test:1", (429, Some(0))),
         ("Shop.test", (200, Some(4))),
     ] {
-        let request = check("rule=r").header("x-weir-key", host).body(Full::default());
-        let response = send(service, request.unwrap()).await.unwrap();
-        assert_eq!(status_and_remaining(&response), expected, "{host}");
+        assert_eq!(check_key(service, "r", host).await, expected, "{host}");
     }
+    run_limits_command(&cluster, "unban r Admin.test:8443").await;
+    assert_eq!(
+        check_key(service, "r", "Admin.test:8443").await,
+        (200, Some(LIMIT - 2))
+    );
 }
