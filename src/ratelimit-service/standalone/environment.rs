@@ -15,7 +15,7 @@ use crate::protocol::unit::MonthLength;
 use crate::server::tls::{ClientTlsFiles, KeyPairFiles, ServerTlsFiles};
 
 /// The prefixes of variables that have no effect in Weir: those of envoyproxy/ratelimit, of its libraries and of Go.
-const IGNORED_PREFIXES: [&str; 23] = [
+const IGNORED_PREFIXES: [&str; 27] = [
     "BACKEND_TYPE",
     "CACHE_KEY_PREFIX",
     "CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL",
@@ -28,6 +28,7 @@ const IGNORED_PREFIXES: [&str; 23] = [
     "GOSTATS_",
     "GRPC_ENFORCE_ALPN_ENABLED",
     "GRPC_GO_",
+    "GRPC_MAX_CONCURRENT_STREAMS",
     "GRPC_MAX_CONNECTION_AGE_GRACE",
     "LIMIT_PER_UNIT_HEADERS_ENABLED",
     "LIMIT_REQUEST_",
@@ -37,8 +38,11 @@ const IGNORED_PREFIXES: [&str; 23] = [
     "REDIS_",
     "SANITIZE_DESCRIPTOR_METRIC_DOTS",
     "TRACING_",
+    "USE_CALENDAR_YEAR_RATE_LIMIT",
     "USE_DOG_STATSD_MOGRIFIERS",
+    "WEEK_RATE_LIMIT_RESET_DAY",
     "XDS_CLIENT_",
+    "YEAR_RATE_LIMIT_START_MONTH",
 ];
 
 /// The cap on durations, so that adding one to the current time cannot overflow.
