@@ -95,13 +95,17 @@ pub async fn look_up(
         });
     }
     // Both families come from one server. Otherwise a private IPv4 address could be mixed with a public IPv6 address.
-    let found = resolver.query_with_search_domains(name, |client, name| async move {
-        let (v4, v6) = tokio::join!(
-            client.lookup(name.clone(), RecordType::A),
-            client.lookup(name, RecordType::AAAA)
-        );
-        merge_lookups(v4, v6, known)
-    });
+    let found = resolver.query_with_search_domains(
+        name,
+        resolver.needs_proof_of_absence,
+        |client, name| async move {
+            let (v4, v6) = tokio::join!(
+                client.lookup(name.clone(), RecordType::A),
+                client.lookup(name, RecordType::AAAA)
+            );
+            merge_lookups(v4, v6, known)
+        },
+    );
     found.await
 }
 
@@ -111,7 +115,7 @@ pub async fn look_up(
 /// It has none, or no name server gave a definite answer.
 pub async fn look_up_names(resolver: &Resolver, address: IpAddr) -> Result<Vec<String>, ResolveError> {
     let reverse = Name::from(address).to_string();
-    let found = resolver.query_with_search_domains(&reverse, |client, name| async move {
+    let found = resolver.query_with_search_domains(&reverse, false, |client, name| async move {
         Ok(client.lookup(name, RecordType::PTR).await?)
     });
     let found = found.await?;
@@ -129,20 +133,24 @@ fn merge_lookups(
     known: &[IpAddr],
 ) -> Result<ResolvedAddresses, search::QueryError> {
     let (mut addresses, mut ttl, mut failures) = (Vec::new(), Duration::MAX, Vec::new());
+    let mut is_absence_proven = false;
     for (is_ipv4, response) in [(true, v4), (false, v6)] {
         match response {
             Ok(lookup) => {
                 addresses.extend(lookup.answers().iter().filter_map(|record| record.data.ip_addr()));
                 ttl = ttl.min(remaining_ttl(&lookup));
             }
-            Err(error) if error.is_no_records_found() => {}
+            Err(error) if error.is_no_records_found() => {
+                is_absence_proven |= matches!(error.into(), search::QueryError::NoRecords);
+            }
             Err(error) => failures.push((is_ipv4, error)),
         }
     }
     let failure = failures.pop();
     if addresses.is_empty() {
         return Err(match failure {
-            None => search::QueryError::NoRecords,
+            None if is_absence_proven => search::QueryError::NoRecords,
+            None => search::QueryError::UnprovenNoRecords,
             Some((_, error)) if failures.is_empty() => search::QueryError::OneFamilyFailed(error),
             Some((_, error)) => error.into(),
         });

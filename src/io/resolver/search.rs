@@ -9,7 +9,7 @@ use std::sync::Arc;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
 };
-use hickory_resolver::net::NetError;
+use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::rr::Name;
 
 use super::cache_bypass::CacheBypassProvider;
@@ -25,6 +25,8 @@ pub struct Resolver {
     system: Arc<SystemConfig>,
     /// The name servers, or the error from setting them up, which does not affect names in `/etc/hosts`.
     servers: Arc<Result<NameServerClients, String>>,
+    /// Whether an address lookup fails unless the name servers prove that there is no address.
+    pub(super) needs_proof_of_absence: bool,
 }
 
 #[derive(Debug)]
@@ -39,6 +41,8 @@ struct NameServerClients {
 pub(super) enum QueryError {
     /// The name has no such records. Other servers are not queried.
     NoRecords,
+    /// Like `NoRecords`, but the response may be a referral, or is from a fallback server that may not know the zone.
+    UnprovenNoRecords,
     /// One address family has no records, and the query for the other failed. Other servers are not queried.
     OneFamilyFailed(NetError),
     /// The server responded with an error, such as SERVFAIL or REFUSED.
@@ -50,6 +54,12 @@ pub(super) enum QueryError {
 impl From<NetError> for QueryError {
     fn from(error: NetError) -> Self {
         match error {
+            // RFC 2308, section 2.2: without an SOA record, an empty response can also be a referral.
+            NetError::Dns(DnsError::NoRecordsFound(ref found))
+                if found.soa.is_none() && !error.is_nx_domain() =>
+            {
+                Self::UnprovenNoRecords
+            }
             _ if error.is_no_records_found() => Self::NoRecords,
             NetError::Dns(_) => Self::ErrorResponse(error),
             _ => Self::Unreachable(error),
@@ -76,6 +86,17 @@ impl Resolver {
         Self {
             system: Arc::clone(system),
             servers: Arc::new(servers),
+            needs_proof_of_absence: false,
+        }
+    }
+
+    /// Makes an address lookup report [`ResolveError::NoRecords`] only if the first name server has proved it, for callers that
+    /// then stop using a server.
+    #[must_use]
+    pub fn with_proof_of_absence(self) -> Self {
+        Self {
+            needs_proof_of_absence: true,
+            ..self
         }
     }
 
@@ -89,6 +110,7 @@ impl Resolver {
     pub(super) async fn query_with_search_domains<'r, T, F>(
         &'r self,
         name: &str,
+        needs_proof_of_absence: bool,
         query: impl Fn(&'r Client, Name) -> F,
     ) -> Result<T, ResolveError>
     where
@@ -110,18 +132,21 @@ impl Resolver {
             let query_candidate = |client| query(client, candidate.clone());
             let error = match query_in_order(&mut clients, servers.attempts, query_candidate).await {
                 Ok(found) => return Ok(found),
-                Err(QueryError::NoRecords) => continue,
-                Err(QueryError::OneFamilyFailed(error) | QueryError::ErrorResponse(error)) => error,
+                Err(QueryError::UnprovenNoRecords) if needs_proof_of_absence => {
+                    "no DNS records found, but a name server has failed or is not authoritative".to_owned()
+                }
+                Err(QueryError::NoRecords | QueryError::UnprovenNoRecords) => continue,
+                Err(QueryError::OneFamilyFailed(error) | QueryError::ErrorResponse(error)) => {
+                    error.to_string()
+                }
                 Err(QueryError::Unreachable(error)) => {
                     skips_domains |= has_domain;
-                    error
+                    error.to_string()
                 }
             };
             failure.get_or_insert(error);
         }
-        Err(failure.map_or(ResolveError::NoRecords, |error| {
-            ResolveError::QueryFailed(error.to_string())
-        }))
+        Err(failure.map_or(ResolveError::NoRecords, ResolveError::QueryFailed))
     }
 }
 
@@ -145,6 +170,9 @@ where
                 }
             }
             Err(rejected @ QueryError::ErrorResponse(_)) => miss = rejected,
+            Err(QueryError::NoRecords) if !matches!(miss, QueryError::NoRecords) => {
+                return Err(QueryError::UnprovenNoRecords);
+            }
             definite => return definite,
         }
     }

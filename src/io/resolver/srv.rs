@@ -24,7 +24,7 @@ pub async fn look_up_targets(
     if resolver.static_addresses(name).is_some() {
         return Ok(None);
     }
-    let found = resolver.query_with_search_domains(name, |client, name| async move {
+    let found = resolver.query_with_search_domains(name, false, |client, name| async move {
         Ok(client.lookup(name, RecordType::SRV).await?)
     });
     let found = match found.await {

@@ -136,6 +136,26 @@ async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses()
 }
 
 #[tokio::test]
+async fn only_the_first_server_can_prove_that_a_name_has_no_address() {
+    let (missing, empty) = (Code(ResponseCode::NXDomain), Code(ResponseCode::NoError));
+    for (reply, is_proven) in [
+        (missing, true),
+        (empty, false),
+        (Code(ResponseCode::ServFail), false),
+        (Code(ResponseCode::Refused), false),
+        (Silence, false),
+    ] {
+        let (first, _) = start_dns_server(move |_, _| reply).await;
+        let (second, _) = start_dns_server(move |_, _| missing).await;
+        let resolver = build_resolver("", "search a.test", &[first, second]);
+        let is_absent =
+            async |resolver| look_up(&resolver, "app", &[]).await.unwrap_err() == ResolveError::NoRecords;
+        assert!(is_absent(resolver.clone()).await);
+        assert_eq!(is_absent(resolver.with_proof_of_absence()).await, is_proven);
+    }
+}
+
+#[tokio::test]
 async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
     for (name, ndots, expected) in [
         ("app", 1, "app.a.test. app.b.test. app."),

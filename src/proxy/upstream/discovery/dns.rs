@@ -43,7 +43,7 @@ pub(crate) async fn resolve_loop(
         if let Some(due_at) = dns.schedule.next_lookup_at(&config) {
             tokio::time::sleep_until(due_at.into()).await;
         }
-        let resolver = servers.borrow_mut().resolver();
+        let resolver = servers.borrow_mut().resolver().with_proof_of_absence();
         let lookup = look_up_name(&resolver, &target.host, &config, &dns.answers).await;
         if let Some(error) = lookup.error().filter(|_| !dns.schedule.is_failing()) {
             weir_telemetry::log::warn!(
