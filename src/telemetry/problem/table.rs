@@ -550,7 +550,7 @@ impl Problem {
             Self::UpstreamFails { name, why } => finding!(
                 Now,
                 "upstream-fails",
-                "requests from {nodes} to upstream {name} are failing: {why}",
+                "upstream {name} fails on {nodes}: {why}",
                 "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
                  gets a response, or after a minute without requests, but not while a host name is missing",
             ),

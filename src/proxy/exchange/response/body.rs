@@ -321,7 +321,7 @@ fn record_failure(lease: &mut Option<Lease>, failure: UpstreamFailure) {
     }
     let waits = failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::awaits_client);
     if !waits {
-        lease.record_endpoint_failure();
+        lease.record_endpoint_failure(failure);
     }
     lease.count_failure_in_metrics(failure);
 }

@@ -1,11 +1,12 @@
 //! What the node has learned about one server of an upstream.
 
-use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::outlier_detection::Ejection;
+use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::client::connection_limit::ConnectionLimit;
 
 /// The state of one server, for all workers. The endpoints of successive configurations share it, so every field outlives a
@@ -17,6 +18,8 @@ pub(crate) struct Server {
     pub(crate) connection_limit: ConnectionLimit,
     /// The number of consecutive failed requests.
     consecutive_failures: AtomicU32,
+    /// Whether the last failure was a timeout.
+    has_timed_out: AtomicBool,
     standing: Mutex<Standing>,
 }
 
@@ -33,6 +36,7 @@ impl Server {
             requests_in_flight: AtomicU32::new(0),
             connection_limit: ConnectionLimit::new(connections_max),
             consecutive_failures: AtomicU32::new(0),
+            has_timed_out: AtomicBool::new(false),
             standing: Mutex::new(Standing {
                 ejection: Ejection::default(),
                 slow_start_began_at,
@@ -60,6 +64,20 @@ impl Server {
     /// Resets the count of consecutive failures.
     pub(crate) fn reset_failures(&self) {
         self.consecutive_failures.store(0, Relaxed);
+    }
+
+    /// Records the cause of a failed request.
+    pub(crate) fn record_cause(&self, cause: Option<UpstreamFailure>) {
+        use UpstreamFailure::{BodyTimeout, ConnectTimeout, ResponseTimeout, TotalTimeout};
+        let is_timeout = matches!(
+            cause,
+            Some(BodyTimeout | ConnectTimeout | ResponseTimeout | TotalTimeout)
+        );
+        self.has_timed_out.store(is_timeout, Relaxed);
+    }
+
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.has_timed_out.load(Relaxed)
     }
 
     /// Records a failed request, and returns the number of consecutive failures.

@@ -36,6 +36,8 @@ pub(crate) struct UpstreamState {
     pub(crate) persistent: Arc<PersistentState>,
     /// Versions with the same epoch can use each other's connections.
     pub(crate) connection_epoch: u64,
+    /// Whether TLS and the protocol are those of the previous version.
+    connects_alike: bool,
     endpoints: Mutex<EndpointSet>,
     snapshot: ArcSwap<EndpointSnapshot>,
     tls: TlsConnectorSlot,
@@ -64,6 +66,7 @@ impl UpstreamState {
             endpoints: Mutex::new(endpoints),
             tls: TlsConnectorSlot::default(),
             connection_epoch: 0,
+            connects_alike: true,
             persistent,
             config,
         }

@@ -19,6 +19,7 @@ use weir_config::Balance;
 use super::lease::{Connection, Lease};
 use super::restart::watch_for_restart;
 use crate::runtime::ticks::TickClock;
+use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::client::connection_count::ConnectionCountGuard;
 use crate::upstream::client::connection_limit::{ConnectionLimit, ConnectionPermit};
 use crate::upstream::client::http1::Http1Connection;
@@ -150,8 +151,9 @@ impl EndpointPool {
         self.connections.is_retired.get()
     }
 
-    /// Records a failed request to the endpoint.
-    pub(crate) fn record_failure(&self) {
+    /// Records a failed request to the endpoint. `cause` is `None` for a response with a failing status.
+    pub(crate) fn record_failure(&self, cause: Option<UpstreamFailure>) {
+        self.endpoint.server.record_cause(cause);
         if self.upstream_state.record_failure(&self.endpoint, Instant::now) {
             tokio::spawn(watch_for_restart(
                 Arc::clone(&self.upstream_state.persistent),
@@ -162,7 +164,7 @@ impl EndpointPool {
 
     /// Records a failed attempt to connect to the endpoint.
     pub(crate) fn record_connect_failure(&self, error: &UpstreamError) {
-        self.record_failure();
+        self.record_failure(error.failure_label());
         if matches!(error, UpstreamError::Connect(_)) {
             self.upstream_state
                 .record_probe(&self.endpoint, false, Instant::now());

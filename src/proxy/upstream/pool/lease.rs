@@ -177,8 +177,8 @@ impl Lease {
     }
 
     /// Records that the server aborted a response.
-    pub(crate) fn record_endpoint_failure(&self) {
-        self.pool.record_failure();
+    pub(crate) fn record_endpoint_failure(&self, failure: UpstreamFailure) {
+        self.pool.record_failure(Some(failure));
     }
 
     /// Counts an incomplete response in the metrics, regardless of which side caused it.

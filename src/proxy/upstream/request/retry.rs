@@ -370,7 +370,7 @@ impl<'r> RequestAttempts<'r> {
     fn on_response(&mut self, mut reply: UpstreamResponse, pool: &Rc<EndpointPool>) -> StepAfterAttempt {
         let status = reply.response.status();
         if self.config().ejection.statuses.contains(&status) {
-            pool.record_failure();
+            pool.record_failure(None);
         } else {
             pool.endpoint.server.record_success();
             self.tried.readmit_fallback_endpoint(pool);
@@ -430,7 +430,7 @@ impl<'r> RequestAttempts<'r> {
             None => (is_retriable_timeout && self.is_idempotent, false),
         };
         if error.failure_label().is_some() && !is_free {
-            pool.record_failure();
+            pool.record_failure(error.failure_label());
         }
         if is_safe && self.restore_buffered_body() {
             if is_free && self.replace_connection(pool) {

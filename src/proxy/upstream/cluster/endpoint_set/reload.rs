@@ -1,8 +1,8 @@
 //! Carries the servers of an upstream over to its next configuration.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use weir_config::{Target, UpstreamConfig};
 
@@ -50,6 +50,9 @@ impl EndpointSet {
                     HealthTransfer::Reset => SharedHealth::default(),
                 };
                 let server = Arc::clone(&known.server);
+                // A longer `slow_start` must not resume a ramp that has ended.
+                let has_ended = |began_at: &mut Instant| *began_at + self.config.slow_start <= now;
+                server.standing().slow_start_began_at.take_if(has_ended);
                 Arc::new(Endpoint::new(
                     index,
                     target,
@@ -70,13 +73,41 @@ impl EndpointSet {
         }
     }
 
-    /// Ends all ejections, and forgets the failures that led to them.
-    pub(crate) fn forget_ejections(&self) {
-        for member in &self.members {
+    /// Ends the ejections whose cause the edits since `previous` may have removed, and forgets the failures that led to them.
+    pub(crate) fn forget_ejections(&self, previous: &UpstreamConfig, connects_alike: bool) {
+        let config = &*self.config;
+        let concerns_all = !connects_alike || previous.ejection != config.ejection;
+        let has_longer_timeout = timeouts(config)
+            .iter()
+            .zip(timeouts(previous))
+            .any(|(new, old)| *new > old);
+        let urls: HashSet<_> = previous
+            .targets
+            .iter()
+            .map(|target| target_key(target, true))
+            .collect();
+        let concerned = self.members.iter().filter(|member| {
+            concerns_all
+                || (has_longer_timeout && member.server.has_timed_out())
+                || !urls.contains(&target_key(&config.targets[member.target_index], true))
+        });
+        for member in concerned {
             member.server.reset_failures();
             member.server.standing().ejection = Ejection::default();
         }
     }
+}
+
+/// Returns the timeouts of `config`. One that is turned off is the longest.
+fn timeouts(config: &UpstreamConfig) -> [Duration; 4] {
+    let total = config.total_timeout.unwrap_or_default();
+    [
+        config.connect_timeout,
+        config.response_timeout,
+        config.idle_timeout,
+        total,
+    ]
+    .map(|timeout| if timeout.is_zero() { Duration::MAX } else { timeout })
 }
 
 /// Returns, for each target in `next`, the index of the target in `previous` that names the same servers, if any.

@@ -228,6 +228,40 @@ fn the_servers_that_a_reload_adds_start_slowly_and_the_others_continue() {
 }
 
 #[test]
+fn a_longer_slow_start_does_not_resume_a_ramp_that_has_ended() {
+    let (now, both) = (Instant::now(), "targets: ['http://10.0.0.1', 'http://10.0.0.2']");
+    let first = endpoint_set_from_yaml("targets: ['http://10.0.0.1']");
+    let second = reload(&first, &format!("{both}, slow_start: 2s"), now);
+    let later = now + 8 * SECOND;
+    let third = reload(&second, &format!("{both}, slow_start: 5m"), later);
+    assert_eq!(third.snapshot(0).weights(300 * SECOND, later).values, [20, 20]);
+}
+
+#[test]
+fn an_edit_ends_the_ejections_whose_cause_it_may_have_removed() {
+    use crate::telemetry::metrics::UpstreamFailure::{Connect, ResponseTimeout};
+    let upstream = |path: &str, timeout: &str| {
+        format!("targets: ['http://10.0.0.1{path}', 'http://10.0.0.2'], response_timeout: {timeout}")
+    };
+    for (cause, edited, connects_alike, stays_ejected) in [
+        (ResponseTimeout, upstream("", "2s"), true, false),
+        (ResponseTimeout, upstream("", "0s"), true, false),
+        (ResponseTimeout, upstream("", "500ms"), true, true),
+        (Connect, upstream("", "2s"), true, true),
+        (Connect, upstream("/v2", "1s"), true, false),
+        (Connect, upstream("", "1s").replace("0.2", "0.2/v2"), true, true),
+        (Connect, upstream("", "1s"), false, false),
+    ] {
+        let (mut before, now) = (endpoint_set_from_yaml(&upstream("", "1s")), Instant::now());
+        let failing = nth_endpoint(&before, 0);
+        failing.server.record_cause(Some(cause));
+        assert!(before.eject(&failing, now));
+        reload(&before, &edited, now).forget_ejections(&before.config, connects_alike);
+        assert_eq!(failing.server.ejection_end().is_some(), stays_ejected, "{edited}");
+    }
+}
+
+#[test]
 fn a_new_priority_from_dns_does_not_end_an_ejection() {
     let (mut endpoints, now) = (endpoint_set_with_priorities(&[5, 5], ""), Instant::now());
     assert!(endpoints.eject(&nth_endpoint(&endpoints, 0), now));

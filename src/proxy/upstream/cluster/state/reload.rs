@@ -42,6 +42,7 @@ impl UpstreamState {
         let endpoints = self.endpoints().reconfigured(&config, health, now);
         Ok(Arc::new(Self {
             tls,
+            connects_alike,
             connection_epoch: self.connection_epoch + u64::from(!keeps_connections),
             ..Self::with_endpoints(config, endpoints, Arc::clone(&self.persistent))
         }))
@@ -52,9 +53,7 @@ impl UpstreamState {
         let (before, after) = (&previous.config, &self.config);
         self.update(|endpoints| {
             endpoints.apply_connection_limit();
-            if before.ejection != after.ejection {
-                endpoints.forget_ejections();
-            }
+            endpoints.forget_ejections(before, self.connects_alike);
             true
         });
         let targets: HashSet<_> = before.targets.iter().collect();
