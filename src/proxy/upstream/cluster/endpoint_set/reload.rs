@@ -98,16 +98,14 @@ impl EndpointSet {
     }
 }
 
-/// Returns the timeouts of `config`. One that is turned off is the longest.
 fn timeouts(config: &UpstreamConfig) -> [Duration; 4] {
-    let total = config.total_timeout.unwrap_or_default();
+    let total = config.total_timeout.unwrap_or(Duration::MAX);
     [
         config.connect_timeout,
         config.response_timeout,
         config.idle_timeout,
         total,
     ]
-    .map(|timeout| if timeout.is_zero() { Duration::MAX } else { timeout })
 }
 
 /// Returns, for each target in `next`, the index of the target in `previous` that names the same servers, if any.

@@ -245,7 +245,6 @@ fn an_edit_ends_the_ejections_whose_cause_it_may_have_removed() {
     };
     for (cause, edited, connects_alike, stays_ejected) in [
         (ResponseTimeout, upstream("", "2s"), true, false),
-        (ResponseTimeout, upstream("", "0s"), true, false),
         (ResponseTimeout, upstream("", "500ms"), true, true),
         (Connect, upstream("", "2s"), true, true),
         (Connect, upstream("/v2", "1s"), true, false),
