@@ -202,11 +202,28 @@ pub(crate) fn cumulative_distribution(times: &[Duration]) -> Vec<(f64, f64)> {
 pub(crate) fn draw_distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
     let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
+    let ticks = logarithmic_ticks(least.min(most), most);
+    let range = ticks[0]..ticks[ticks.len() - 1];
     render_svg(label, |area| {
-        let mut chart = build_chart(area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
+        let mut chart = build_chart(area, range.log_scale().with_key_points(ticks), 0.0..100.0)?;
         draw_axes(&mut chart, "milliseconds", "percentile")?;
         draw_lines(&mut chart, lines)
     })
+}
+
+/// Returns round values from at most `least` to above `most`: 1, 2 and 5 in each decade, or the powers of ten for a wide range.
+fn logarithmic_ticks(least: f64, most: f64) -> Vec<f64> {
+    let steps: &[u32] = if most / least > 50.0 { &[1] } else { &[1, 2, 5] };
+    // Parsing gives the value that is printed without a rounding error.
+    let decade = |exponent| {
+        steps
+            .iter()
+            .filter_map(move |step| format!("{step}e{exponent}").parse().ok())
+    };
+    let all: Vec<f64> = (-2..=9).flat_map(decade).collect();
+    let first = all.partition_point(|tick| *tick <= least).saturating_sub(1);
+    let last = all.partition_point(|tick| *tick <= most).min(all.len() - 1);
+    all[first..=last].to_vec()
 }
 
 /// Draws `lines` as time series.
@@ -292,6 +309,13 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
+
+    #[test]
+    fn a_time_axis_has_round_labels_around_its_values() {
+        assert_eq!(logarithmic_ticks(0.3, 4.0), [0.2, 0.5, 1.0, 2.0, 5.0]);
+        assert_eq!(logarithmic_ticks(0.3, 400.0), [0.1, 1.0, 10.0, 100.0, 1_000.0]);
+        assert_eq!(logarithmic_ticks(2.0, 2.0), [2.0, 5.0]);
+    }
 
     /// Relative luminance, by WCAG 2.2.
     fn luminance(colour: &str) -> f64 {

@@ -18,6 +18,7 @@ const STYLE: &str = include_str!("page.css");
 /// A chart cannot be drawn.
 pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
     let sections = chart_sections(comparison)?;
+    let (admitted, costs) = sections.split_at(1);
     let first = &comparison.runs[0];
     let criterion = match first.upstream_received {
         Some(_) => "they reached the upstream",
@@ -34,29 +35,20 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
             }
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
-                p {
-                    "The results are compared with a limit of " (comparison.limit) " per client. "
-                    "Each mode was sent the same requests. "
-                    @for fault in &comparison.faults { "The fault " code { (fault) } " was injected. " }
-                    "Requests count as admitted if " (criterion)
-                    ". A ratio of 1 matches a single exact limiter."
-                }
-                ul { @for sentence in &comparison.conclusion { li { (sentence) } } }
-                (render_result_table(comparison))
-                @for (title, explanation, figures) in &sections {
-                    section {
-                        h2 { (title) }
-                        p { (explanation) }
-                        div.figures {
-                            @for (caption, svg) in figures {
-                                figure {
-                                    (PreEscaped(svg))
-                                    figcaption { (caption) }
-                                }
-                            }
-                        }
+                @for section in admitted { (render_section(section)) }
+                section {
+                    h2 { "Results" }
+                    ul { @for sentence in &comparison.conclusion { li { (sentence) } } }
+                    (render_result_table(comparison))
+                    p {
+                        "The results are compared with a limit of " (comparison.limit) " per client. "
+                        "Each mode was sent the same requests. "
+                        @for fault in &comparison.faults { "The fault " code { (fault) } " was injected. " }
+                        "Requests count as admitted if " (criterion)
+                        ". A ratio of 1 matches a single exact limiter."
                     }
                 }
+                @for section in costs { (render_section(section)) }
                 section {
                     h2 { "Reproduce this run" }
                     pre { code { (comparison.command) } }
@@ -69,6 +61,23 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
         }
     };
     Ok(page.into_string())
+}
+
+fn render_section((title, explanation, figures): &PageSection) -> Markup {
+    html! {
+        section {
+            h2 { (title) }
+            p { (explanation) }
+            div.figures {
+                @for (caption, svg) in figures {
+                    figure {
+                        (PreEscaped(svg))
+                        figcaption { (caption) }
+                    }
+                }
+            }
+        }
+    }
 }
 
 fn render_result_table(comparison: &Comparison) -> Markup {
@@ -207,6 +216,12 @@ mod tests {
             ..ModeResult::without_requests(ComparedMode::AsItIs)
         };
         render_page(&Comparison::new(&args, vec![run], Vec::new())).unwrap()
+    }
+
+    #[test]
+    fn the_chart_of_admitted_requests_comes_before_the_table() {
+        let page = render_test_page(&[], Some(0));
+        assert!(page.find("<svg").unwrap() < page.find("<table").unwrap());
     }
 
     #[test]
