@@ -75,6 +75,15 @@ def with_search_terms(text: str) -> str:
     return re.sub(r"(?m)^\| `[\w.\[\]]+\.(\w+)`", r"\g<0><span hidden> \1 </span>", text)
 
 
+def with_breakable_code(html: str) -> str:
+    """Lets long keys and URLs in tables wrap after a dot or a slash. The search index is not affected."""
+
+    def in_code(code: re.Match[str]) -> str:
+        return re.sub(r"\S{20,}", lambda word: re.sub(r"[./](?=\w)", r"\g<0><wbr>", word[0]), code[0])
+
+    return re.sub(r"(?s)<table>.*?</table>", lambda table: re.sub(r"(?<=<code>)[^<]+", in_code, table[0]), html)
+
+
 def write_sources(summary: str, pages: set[Path]) -> None:
     shutil.rmtree(BOOK, ignore_errors=True)
     shutil.copytree(DOCS / "book", BOOK)
@@ -112,6 +121,8 @@ def main() -> None:
     # A warning can mean lost text, such as a placeholder that was read as an HTML tag.
     if built.returncode or built.stderr:
         failures.append(f"mdbook: {built.stderr}")
+    for page in BOOK.glob("html/**/*.html"):
+        page.write_text(with_breakable_code(page.read_text()))
     failures += [link for page in sorted(BOOK.glob("html/**/*.html")) for link in broken_links(page)]
     print(*failures, f"book: {len(pages)} pages in {BOOK / 'html'}, {len(failures)} failures", sep="\n")
     sys.exit(1 if failures else 0)

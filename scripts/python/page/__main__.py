@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, Page, Route, sync_playwright
 from conformance.report import Report, summary
 from processes import await_new_day, free_address, root, url, wait_until, weir_binary
 
-from . import customers, figures, headline, history, preflights, refresh
+from . import book, customers, figures, headline, history, preflights, refresh
 from .browser import LAPTOP, LOOKUP, WIDE, cells, go_to, is_for_everybody, look_up, opened
 from .cluster import HOSTILE, Node, ask, cluster, traffic
 
@@ -297,6 +297,7 @@ def main() -> None:
         headline.check(report, browser)
         refresh.check(report, browser)
         preflights.check(report, browser)
+        book.check(report, browser)
         browser.close()
     print(summary([report], "page"))
     sys.exit(1 if report.failed else 0)
