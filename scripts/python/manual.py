@@ -31,8 +31,10 @@ from processes import LOOPBACK, await_new_day, root, weir_binary
 ELSEWHERE = {
     r"^docs/cluster.md (?!yaml)": "scripts/suites/hosts",
     r"^docs/customers.md sh\n.*backend.py": "scripts/suites/customers keys",
-    r"^docs/(customers|recipes).md console|^docs/recipes.md yaml": "customers.recipes, which runs below",
-    r"^docs/keep-your-proxy.md (caddyfile|haproxy|lua|nginx|python|yaml\n# traefik)": "scripts/conformance proxies",
+    r"^docs/(customers|change-limits|usage-reports|recipes).md console": "customers.recipes, which runs below",
+    r"^docs/recipes.md yaml": "customers.recipes, which runs below",
+    r"^docs/with-|^docs/check-api.md python": "scripts/conformance proxies",
+    r"^docs/from-nginx.md nginx": "scripts/conformance limit_req",
     r"^docs/embedding.md diff": "src/embed/tests/embed/tower_governor_port.rs",
     r"^docs/embedding.md rust": "src/embed/tests/embed/guide.rs",
 }
@@ -43,6 +45,7 @@ NOT_RUN = {
     r"\bkill -HUP PID": "needs a process ID",
     r"\benvoy --|--redis |^docs/llm.md python": "needs another product",
     r"\bcargo |scripts/demo": "needs a Rust build",
+    r"\bgit clone ": "needs the internet",
     r"^docs/(?s:.*)\bweir (demo|compare)\b": "takes too long; the README and cluster-tests run both commands",
     r"\bweir roster forget|--window previous": "needs a lost node, or a month of history",
     r"^\S+ text\n": "a formula or a message",

@@ -1,4 +1,4 @@
-"""Runs the examples of docs/keep-your-proxy.md as they are written, with loopback addresses and free ports."""
+"""Runs the examples that docs/keep-your-proxy.md lists as they are written, with loopback addresses and free ports."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from processes import (
     weir_binary,
 )
 
-PAGE = root() / "docs" / "keep-your-proxy.md"
+PAGES = [root() / "docs/keep-your-proxy.md", root() / "docs/check-api.md", *root().glob("docs/with-*.md")]
 NODES = ("127.0.0.11", "127.0.0.12", "127.0.0.13")
 HOP, ADMIN, FORWARD_AUTH, CHECK = 8000, 8001, 8002, 8081
 GOSSIP = 7946
@@ -35,8 +35,9 @@ TOKENS = {"ADMIN_TOKEN": "the-admin-token-of-this-test", "CHECK_TOKEN": "the-che
 
 
 def examples() -> dict[str, str]:
-    """The code blocks of the page, by the file name in their first line."""
-    blocks = re.findall(r"^```\w+\n((?:#|--) (\S+)\n.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    """The code blocks of the pages, by the file name in their first line."""
+    pages = "".join(page.read_text() for page in PAGES)
+    blocks = re.findall(r"^```\w+\n((?:#|--) (\S+)\n.*?)^```", pages, re.MULTILINE | re.DOTALL)
     return {name: text for text, name in blocks}
 
 

@@ -7,7 +7,7 @@ import sys
 
 from . import report
 
-SUITES = ("http2", "websocket", "httpbin", "grpc", "slow", "attacks", "load", "services", "proxies")
+SUITES = ("http2", "websocket", "httpbin", "grpc", "slow", "attacks", "load", "services", "proxies", "limit_req")
 
 
 def main() -> int:

@@ -152,21 +152,24 @@ def envoy(report: Report, three: Cluster, mode: str) -> None:
         passes_without(report, "Envoy", three, front)
 
 
+def nginx_settings(text: str, directory: str) -> str:
+    """Makes nginx run in the foreground, and write to `directory` instead of the system's paths."""
+    # Workers of nginx are of another user.
+    Path(directory).chmod(0o777)
+    main = f"daemon off; pid {directory}/pid; error_log stderr warn; worker_processes 1;\n"
+    temporary = "".join(
+        f"    {kind}_temp_path {directory}/{kind};\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    )
+    return main + text.replace("http {\n", f"http {{\n    access_log off;\n{temporary}", 1)
+
+
 def nginx(report: Report, three: Cluster, mode: str) -> None:
     echo, echo_address = weir_echo()
     front = free_address()
     with tempfile.TemporaryDirectory() as directory:
-        # Workers of nginx are of another user.
-        Path(directory).chmod(0o777)
         file = example("nginx.conf", ports(three, front, echo_address))
-        # The paths of Debian are the system's.
-        main = f"daemon off; pid {directory}/pid; error_log stderr warn; worker_processes 1;\n"
-        temporary = "".join(
-            f"    {kind}_temp_path {directory}/{kind};\n"
-            for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-        )
-        text = file.read_text().replace("http {\n", f"http {{\n    access_log off;\n{temporary}", 1)
-        file.write_text(main + text.replace("auth_request /_limit;", "auth_request /_limit; deny 127.0.2.1;"))
+        text = nginx_settings(file.read_text(), directory)
+        file.write_text(text.replace("auth_request /_limit;", "auth_request /_limit; deny 127.0.2.1;"))
         with echo, Process("nginx", ["/usr/sbin/nginx", "-c", file]) as proxy:
             proxy.await_listening(front)
             judge(report, "nginx", three, front, echo_address, mode)

@@ -25,6 +25,8 @@ from .cluster import cluster, text
 VARIABLE = re.compile(r'\d{4}-\d\d-\d\dT[\d:.]+Z|(?<="reset_seconds":)\d+|\d+ (?:days?|h|min|s)\b')
 # Commands may read counts that a node sent with its last tick.
 TICKS_SECONDS = 0.5
+# The later pages continue the example of the first.
+CUSTOMER_PAGES = ("customers.md", "change-limits.md", "usage-reports.md")
 
 
 def blocks(page: str, language: str) -> list[str]:
@@ -78,9 +80,8 @@ def failed_commands(page: str, config: str) -> list[str]:
 
 
 def run() -> bool:
-    customers, recipes, plans = (
-        (root() / "docs" / name).read_text() for name in ("customers.md", "recipes.md", "examples/plans.yaml")
-    )
+    customers = "".join((root() / "docs" / name).read_text() for name in CUSTOMER_PAGES)
+    recipes, plans = ((root() / "docs" / name).read_text() for name in ("recipes.md", "examples/plans.yaml"))
     excerpts = [line for block in blocks(recipes, "yaml") for line in block.splitlines()]
     failures = [f"not in plans.yaml: {line}" for line in excerpts if line not in plans.splitlines()]
     await_new_day()

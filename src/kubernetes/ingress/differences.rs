@@ -113,6 +113,10 @@ mod tests {
         };
         let rows: String = DIFFERENCES.iter().map(line).collect();
         let table = format!("| Affects | Difference |\n|---|---|\n{rows}");
-        crate::tests::assert_docs_table("src/kubernetes/ingress/differences.rs", &table);
+        crate::tests::assert_docs_table(
+            "internals/ingress-nginx.md",
+            "src/kubernetes/ingress/differences.rs",
+            &table,
+        );
     }
 }

@@ -19,7 +19,7 @@ pub(crate) static ROUTING: Settings = section(
         key("escaped_slashes", Enum(&["check", "refuse", "pass"]))
             .doc(
                 "Handling of `%2F` and `%5C` in paths: `pass` forwards them undecoded, `refuse` returns 400, \
-             `check` forwards them [if unambiguous](routing.md#encoded-slashes).",
+             `check` forwards them [if unambiguous](http.md#encoded-slashes).",
             )
             .default("check"),
         TOLERANT_UPSTREAMS.key,
@@ -28,7 +28,7 @@ pub(crate) static ROUTING: Settings = section(
 
 pub(crate) static TOLERANT_UPSTREAMS: Setting<bool> = key("tolerant_upstreams", Boolean)
     .doc(
-        "Extend access rules and limits to [other spellings](routing.md#tolerant-upstreams): any letter case, \
+        "Extend access rules and limits to [other spellings](http.md#tolerant-upstreams): any letter case, \
          a trailing slash, and HEAD for GET.",
     )
     .default("false")

@@ -131,7 +131,7 @@ pub(crate) static RULE: Settings = section(
             .default("1"),
         SHADOW_MODE.key,
         key("report", AnyOf(&[Boolean, Text(&PERIOD)]))
-            .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its plans' windows, or for this period.")
+            .doc("Keep [usage reports](usage-reports.md): for the periods of the rule's and its plans' windows, or for this period.")
             .default("false"),
         key("denied", Object(&DENIAL_RESPONSE_SECTION))
             .doc("[Custom 429 response](responses.md#customize-the-429-response).")

@@ -152,7 +152,11 @@ mod tests {
     fn the_manual_has_the_annotation_table() {
         let rows: String = ANNOTATION_GROUPS.iter().map(format_markdown_row).collect();
         let table = format!("| Annotations | Result | Notes |\n|---|---|---|\n{rows}");
-        crate::tests::assert_docs_table("src/kubernetes/ingress/nginx/table.rs", &table);
+        crate::tests::assert_docs_table(
+            "from-ingress-nginx.md",
+            "src/kubernetes/ingress/nginx/table.rs",
+            &table,
+        );
     }
 
     /// The source of ingress-nginx 1.15 defines 136 annotations and two aliases.
