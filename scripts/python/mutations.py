@@ -26,6 +26,7 @@ PARTITION = "differential::each_side"
 FULL_TABLE = "differential::a_full_table"
 STARVED = "differential::a_starved_node"
 THROTTLED = "directed::a_throttled_arbiter"
+BILLS = "clients::tests::bills"
 
 
 @dataclass(frozen=True)
@@ -269,6 +270,18 @@ MUTATIONS = [
     skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),
     skip("starvation-blames-network", "lease/peers/link.rs", "record_frame_while_unhealthy", "", STARVED),
     skip("starvation-blames-clock", "lease/handover.rs", "has_socket_backlog", "false", STARVED),
+    # Bills.
+    Mutation("shadow-rule-takes-the-bill", "clients/meter.rs", "rule.options.shadow", "$ && !ON", BILLS),
+    Mutation("first-charge-is-billed", "decide/charges.rs", "known.hits < charge.hits", "$ && !ON", BILLS),
+    Mutation(
+        "last-equal-charge-is-billed",
+        "decide/charges.rs",
+        " => *known = *charge",
+        " || ON && known.hits == charge.hits$",
+        BILLS,
+    ),
+    Mutation("every-charge-is-billed", "decide/charges.rs", "bill_of(known) == bill_of(charge)", "$ && !ON", BILLS),
+    skip("no-shared-bills", "decide/charges.rs", "is_same_bill", "false", BILLS),
 ]
 
 
@@ -285,8 +298,8 @@ def apply(mutation: Mutation, core: Path) -> None:
         path.write_text(source.replace(text, replacement.replace("$", text)))
 
 
-def build(work: Path) -> str:
-    """Returns the simulator's test binary with all mutations."""
+def build(work: Path) -> list[str]:
+    """Returns the test binaries of the core and of the simulator, with all mutations."""
     files = subprocess.run(["git", "ls-files", "-z"], check=True, capture_output=True, text=True).stdout
     for file in filter(os.path.isfile, files.split("\0")):
         (work / file).parent.mkdir(parents=True, exist_ok=True)
@@ -299,18 +312,21 @@ def build(work: Path) -> str:
     manifest = work / "src/core/Cargo.toml"
     manifest.write_text(manifest.read_text().replace("[features]\n", "[features]\nmutated = []\n"))
     target = Path(os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
-    command = ["cargo", "test", "--package=weir-sim", "--lib", "--no-run", "--message-format=json-render-diagnostics"]
-    command += [f"--target-dir={target}", "--features=weir-core/mutated"]
+    command = ["cargo", "test", "--package=weir-core", "--package=weir-sim", "--lib", "--no-run"]
+    command += ["--message-format=json-render-diagnostics", f"--target-dir={target}", "--features=weir-core/mutated"]
     built = subprocess.run(command, cwd=work, check=True, stdout=subprocess.PIPE)
     executables = (json.loads(line).get("executable") for line in built.stdout.splitlines())
-    return str(next(filter(None, executables)))
+    return list(filter(None, executables))
 
 
-def run(binary: str, mutation: str, *tests: str, **variables: str) -> subprocess.CompletedProcess[str]:
+def run(binaries: list[str], mutation: str, *tests: str, **variables: str) -> list[subprocess.CompletedProcess[str]]:
     environment = {**os.environ, "WEIR_MUTATION": mutation, "PROPTEST_MAX_SHRINK_ITERS": "0", **variables}
     with tempfile.TemporaryDirectory() as folder:
-        command = [binary, "--nocapture", *tests]
-        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+        commands = ([binary, "--nocapture", *tests] for binary in binaries)
+        return [
+            subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+            for command in commands
+        ]
 
 
 def main() -> int:
@@ -322,17 +338,18 @@ def main() -> int:
         parser.error(f"unknown mutations: {', '.join(sorted(unknown))}")
     selected = [mutation for mutation in MUTATIONS if mutation.name in args.names or not args.names]
     with tempfile.TemporaryDirectory() as work:
-        binary = build(Path(work))
-    unchanged = run(binary, "", *{mutation.test for mutation in selected})
-    if unchanged.returncode != 0:
-        sys.exit(f"FAILED: the tests fail without a mutation\n{unchanged.stdout}{unchanged.stderr}")
+        binaries = build(Path(work))
+    for unchanged in run(binaries, "", *{mutation.test for mutation in selected}):
+        if unchanged.returncode != 0:
+            sys.exit(f"FAILED: the tests fail without a mutation\n{unchanged.stdout}{unchanged.stderr}")
     survivors = 0
     for mutation in selected:
-        is_caught = "test result: FAILED" in run(binary, mutation.name, mutation.test).stdout
+        is_caught = any("test result: FAILED" in it.stdout for it in run(binaries, mutation.name, mutation.test))
         print(f"{'caught' if is_caught else 'SURVIVED'}: {mutation.name} ({mutation.test})", flush=True)
         survivors += not is_caught
         if args.figures:
-            lines = run(binary, mutation.name, "differential", WEIR_SCENARIOS="0..1200").stdout.splitlines()
+            results = run(binaries, mutation.name, "differential", WEIR_SCENARIOS="0..1200")
+            lines = (line for result in results for line in result.stdout.splitlines())
             print(*(f"    {line}" for line in lines if "throughput" in line), sep="\n")
     print(f"mutations: {len(selected) - survivors} caught, {survivors} survived")
     return int(survivors > 0)

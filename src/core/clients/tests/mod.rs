@@ -1,3 +1,4 @@
+mod bills;
 mod churn;
 
 use std::net::SocketAddr;
