@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use weir_rules::{Now, UnixMillis, Window};
 
+use crate::slicing::DelayedScan;
+
 /// The smallest difference between the progress of the wall clock and the monotonic clock that counts as a step. A smaller one
 /// is ignored, and changes the length of a window by at most this much.
 const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
@@ -42,10 +44,8 @@ pub(crate) struct ClockUpdate {
 pub(crate) struct ClockMonitor {
     last_poll: Option<Now>,
     forward_step: Option<ForwardStep>,
-    /// When to purge the rows of future windows, after the clock was set back.
-    purge_future_rows_at: Option<Duration>,
-    /// The table slot at which a running purge continues.
-    row_purge_cursor: Option<u32>,
+    /// The scan for rows of future windows, which were counted before the clock was set back.
+    pub(super) future_row_scan: DelayedScan,
 }
 
 /// A forward step of the wall clock.
@@ -108,23 +108,8 @@ impl ClockMonitor {
         } else if back >= CLOCK_STEP_MIN {
             update.notices.push(TimeNotice::SetBack(back));
             update.backward_step = back;
-            self.purge_future_rows_at = Some(now.monotonic + SKIPPED_WINDOW_RETENTION);
-            self.row_purge_cursor = None;
+            self.future_row_scan = DelayedScan::starting_at(now.monotonic + SKIPPED_WINDOW_RETENTION);
         }
-    }
-
-    /// Returns the table slot from which to purge rows of future windows, if a purge is running. Those rows were counted before
-    /// the clock was set back.
-    pub(crate) fn row_purge_cursor(&mut self, now: Duration) -> Option<u32> {
-        if self.purge_future_rows_at.take_if(|at| *at <= now).is_some() {
-            self.row_purge_cursor = Some(0);
-        }
-        self.row_purge_cursor
-    }
-
-    /// Sets the slot at which the purge continues; `None` ends it.
-    pub(crate) fn set_row_purge_cursor(&mut self, next: Option<u32>) {
-        self.row_purge_cursor = next;
     }
 }
 

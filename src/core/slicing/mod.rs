@@ -4,6 +4,7 @@
 //! [`crate::gossip::Replication::handle_timeout`].
 
 mod chunked_vec;
+mod delayed_scan;
 mod sharded_map;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ mod tests;
 use std::time::Duration;
 
 pub(crate) use chunked_vec::ChunkedVec;
+pub(crate) use delayed_scan::DelayedScan;
 pub(crate) use sharded_map::{ShardCursor, ShardKey, ShardedMap};
 
 /// The rows or log entries in one slice, which takes one or two milliseconds.

@@ -18,25 +18,17 @@ const HOLD_REFUND_DELAY: Duration = Duration::from_secs(10);
 /// The table slots scanned per tick. A table of a million rows takes six seconds.
 const SCANNED_SLOTS_PER_TICK: u32 = 1 << 14;
 
-/// The progress of a scan of the counter table for abandoned holds.
-#[derive(Default)]
-pub(super) struct AbandonedHoldScan {
-    starts_at: Option<Duration>,
-    cursor: Option<u32>,
-}
-
-impl AbandonedHoldScan {
-    pub(super) fn schedule(&mut self, now: Now) {
-        self.starts_at.get_or_insert(now.monotonic + HOLD_REFUND_DELAY);
-    }
-}
-
 impl Replication {
+    pub(super) fn schedule_abandoned_hold_scan(&mut self, now: Now) {
+        self.abandoned_hold_scan
+            .schedule(now.monotonic + HOLD_REFUND_DELAY);
+    }
+
     /// Schedules a scan for abandoned holds if `key` is a row of holds and the replica `subject` is dead. Call it when that
     /// replica's count rises.
-    pub(super) fn schedule_abandoned_hold_scan(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
+    pub(super) fn check_for_abandoned_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
         if key.rule.companion_row_kind() == Some(CompanionKind::HeldHits) && self.is_dead(subject) {
-            self.abandoned_hold_scan.schedule(now);
+            self.schedule_abandoned_hold_scan(now);
         }
     }
 
@@ -45,18 +37,14 @@ impl Replication {
     }
 
     pub(super) fn refund_abandoned_holds(&mut self, now: Now) {
-        let scan = &mut self.abandoned_hold_scan;
-        let start = || scan.starts_at.take_if(|at| *at <= now.monotonic).map(|_| 0);
-        let Some(from) = scan.cursor.or_else(start) else {
-            return;
-        };
         let mut rows = Vec::new();
-        self.abandoned_hold_scan.cursor =
+        self.abandoned_hold_scan.advance(now.monotonic, |from| {
             self.counters
-                .for_live_in(from, SCANNED_SLOTS_PER_TICK, |row, view| {
+                .visit_slot_range(from, SCANNED_SLOTS_PER_TICK, |row, view| {
                     let is_holds = view.key.rule.companion_row_kind() == Some(CompanionKind::HeldHits);
                     rows.extend(is_holds.then_some((row, view.key)));
-                });
+                })
+        });
         for (row, key) in rows {
             let state = self.rows.get(row);
             let peers = state.map_or_else(Vec::new, |state| state.counts.peers().to_vec());

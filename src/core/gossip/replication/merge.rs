@@ -158,7 +158,7 @@ impl Replication {
                     self.counters
                         .record_last_hit_time(row.slot, view.key.window, now.wall);
                 }
-                self.schedule_abandoned_hold_scan(&view.key, subject, now);
+                self.check_for_abandoned_holds(&view.key, subject, now);
                 self.queue_unsent_hits(row, &view, now);
                 self.queue_previous_window_row(&view, now);
                 if !view.bounded {

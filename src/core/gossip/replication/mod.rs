@@ -47,7 +47,7 @@ use crate::lease::peers::stall::GossipStatus;
 use crate::lease::{Leases, PeerLeaseSupport};
 use crate::membership::ClusterView;
 use crate::replica::ReplicaId;
-use crate::slicing::SWEEP_SLICE_INTERVAL;
+use crate::slicing::{DelayedScan, SWEEP_SLICE_INTERVAL};
 
 /// The length of the outbox from which lease messages are batched.
 const UNBATCHED_FRAMES_MAX: usize = 4;
@@ -79,7 +79,7 @@ pub struct Replication {
     unlogged_peer_counts: UnloggedPeerCounts,
     /// The counts from a snapshot that have yet to be sent to peers.
     restored_rows: RestoredRows,
-    abandoned_hold_scan: abandoned_holds::AbandonedHoldScan,
+    abandoned_hold_scan: DelayedScan,
     /// The audit of finished windows.
     audit: OverAdmissionAudit,
     /// Detects steps of this node's wall clock.
@@ -117,7 +117,7 @@ impl Replication {
             leases: Leases::default(),
             unlogged_peer_counts: UnloggedPeerCounts::default(),
             restored_rows: RestoredRows::default(),
-            abandoned_hold_scan: abandoned_holds::AbandonedHoldScan::default(),
+            abandoned_hold_scan: DelayedScan::default(),
             audit: OverAdmissionAudit::default(),
             clock_monitor: ClockMonitor::default(),
             rng: SmallRng::seed_from_u64(seed),
@@ -144,7 +144,7 @@ impl Replication {
         let diff = self.origins.handle_membership(live, now.monotonic);
         for gone in diff.left {
             self.handle_replica_death(gone);
-            self.abandoned_hold_scan.schedule(now);
+            self.schedule_abandoned_hold_scan(now);
         }
         self.catch_up
             .handle_membership(self.origins.has_peers(), self.leases.running_time(now));

@@ -67,7 +67,7 @@ impl Replication {
         let (transfers, known) = self.borrow_transfers();
         transfers.merge_grants(known, found, subject, &row.grants);
         transfers.add_peer_hits(known, found, merge.increase());
-        self.schedule_abandoned_hold_scan(&row.key, subject, now);
+        self.check_for_abandoned_holds(&row.key, subject, now);
         self.restored_rows.insert(found, subject, row.count);
         true
     }

@@ -128,21 +128,20 @@ impl Replication {
 
     /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.
     fn drop_future_rows(&mut self, now: Now) {
-        let Some(from) = self.clock_monitor.row_purge_cursor(now.monotonic) else {
-            return;
-        };
         let begun_by = now.wall.plus(self.config.max_clock_skew);
         let mut future = Vec::new();
-        let next = self.counters.for_live_in(from, SLICE_SLOTS / 2, |row, view| {
-            if view.key.window.start > begun_by {
-                future.push(row);
-            }
+        self.clock_monitor.future_row_scan.advance(now.monotonic, |from| {
+            self.counters
+                .visit_slot_range(from, SLICE_SLOTS / 2, |row, view| {
+                    if view.key.window.start > begun_by {
+                        future.push(row);
+                    }
+                })
         });
         for row in future {
             if self.counters.forget_early(row) {
                 self.drop_row(row);
             }
         }
-        self.clock_monitor.set_row_purge_cursor(next);
     }
 }

@@ -9,7 +9,7 @@ use crate::counters::Counters;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 use crate::lease::Leases;
-use crate::slicing::SLICE_POOLS;
+use crate::slicing::{DelayedScan, SLICE_POOLS};
 use crate::table::RowView;
 use crate::table::bucket_level::CLOCK_JITTER;
 use crate::table::register::Registers;
@@ -20,29 +20,28 @@ const SWEEP_DELAY: Duration = Duration::from_millis(250);
 pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// The rewrites of levels that are due.
-#[derive(Default)]
 pub(crate) struct LevelRewrites {
-    sweep: Sweep,
+    /// The scan that converts levels to this node's rates. A million rows take about 100 s.
+    sweep: DelayedScan,
     /// The backward steps of this node's clock that the levels have not followed yet.
     clock_step: Duration,
     /// The peers whose clocks are ahead, and by how much.
     clock_leads: BTreeMap<OriginIndex, Duration>,
 }
 
-/// An incremental pass over the counter table that converts levels to this node's rates. A million rows take about 100 s.
-#[derive(Default)]
-struct Sweep {
-    starts_at: Duration,
-    next_slot: u32,
-    is_done: bool,
+impl Default for LevelRewrites {
+    fn default() -> Self {
+        Self {
+            sweep: DelayedScan::starting_at(Duration::ZERO),
+            clock_step: Duration::ZERO,
+            clock_leads: BTreeMap::new(),
+        }
+    }
 }
 
 impl LevelRewrites {
     pub(crate) fn restart_sweep(&mut self, now: Now) {
-        self.sweep = Sweep {
-            starts_at: now.monotonic + SWEEP_DELAY,
-            ..Sweep::default()
-        };
+        self.sweep = DelayedScan::starting_at(now.monotonic + SWEEP_DELAY);
     }
 
     pub(crate) fn record_clock_lead(&mut self, peer: OriginIndex, lead: Duration) {
@@ -136,18 +135,15 @@ impl Leases {
         let sweep = &mut self.level_rewrites.sweep;
         let shapes = &self.pools.bucket_shapes;
         let has_current_levels = !counters.pools().is_discovering_peers() && self.stall_detector.is_running();
-        if sweep.is_done || shapes.is_empty() || !has_current_levels {
+        if shapes.is_empty() || !has_current_levels {
             return false;
         }
-        if now.monotonic < sweep.starts_at {
-            return true;
-        }
         let mut levels = Vec::new();
-        let next = counters.visit_slot_range(sweep.next_slot, SLICE_POOLS as u32, |_, row| {
-            levels.extend(shapes.bucket_of_level_row(&row.key));
+        sweep.advance(now.monotonic, |from| {
+            counters.visit_slot_range(from, SLICE_POOLS as u32, |_, row| {
+                levels.extend(shapes.bucket_of_level_row(&row.key));
+            })
         });
-        sweep.is_done = next.is_none();
-        sweep.next_slot = next.unwrap_or(0);
         for (key, bucket) in levels {
             if !bucket.is_shared_with_peers(counters) || self.peers.arbiter(key.key) == LOCAL {
                 let registers = Registers::for_pool(counters, key, bucket.mode);
@@ -163,6 +159,6 @@ impl Leases {
                 }
             }
         }
-        !sweep.is_done
+        sweep.is_pending()
     }
 }
