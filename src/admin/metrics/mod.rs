@@ -10,7 +10,7 @@
 //!
 //! **A new metric** is an entry in the table of the component that counts it:
 //!
-//! - `ProxyMetrics::METRICS` in `src/proxy/telemetry/metrics/registry.rs`, for the request path;
+//! - `ProxyMetrics::METRICS` in `src/proxy/telemetry/metrics/definitions.rs`, for the request path;
 //! - `RatelimitMetrics::METRICS` in `src/ratelimit-service/metrics.rs`, for the rate limit service;
 //! - `ApiserverMetrics::METRICS` in `src/controller/metrics.rs`, for Kubernetes;
 //! - a table in this folder, for a value that [`Metrics`] already contains, such as a field of its `replication`.

@@ -3,9 +3,11 @@
 //!
 //! - `labels`: the values of labels.
 //! - `counter`: the counters of one worker.
-//! - `registry`: all metrics, their definitions and their snapshot.
+//! - `registry`: all metrics and their snapshot.
+//! - `definitions`: the names and help texts that a scrape exports.
 
 mod counter;
+mod definitions;
 pub(crate) mod labels;
 pub(crate) mod registry;
 
