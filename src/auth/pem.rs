@@ -6,8 +6,8 @@ use std::path::Path;
 /// The prefix of every PEM block.
 pub const PEM_PREFIX: &str = "-----BEGIN";
 
-/// The source of certificates or of a key: a file or inline PEM. The configuration stores both as a path, because those fields
-/// originally accepted only paths.
+/// The source of certificates or of a key: a file or inline PEM. The configuration stores both as a path, which is the
+/// type of its released fields.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PemSource<'c> {
     /// The path of a PEM file.

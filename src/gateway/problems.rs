@@ -41,7 +41,7 @@ impl ProblemSources {
         let decisions = service.iter().map(|service| Arc::clone(service.decisions()));
         sources.decision_counts.extend(decisions);
         sources.problem_sets.push(Arc::clone(self.proxy.problems()));
-        let shared = standalone.map(|standalone| standalone.problems.clone_inner());
+        let shared = standalone.map(|standalone| standalone.problems.shared_problems());
         sources.problem_sets.extend(shared);
         if let Some(service) = service {
             sources.problem_sets.push(Arc::clone(service.problems()));

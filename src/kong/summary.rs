@@ -12,7 +12,8 @@ pub struct ConversionSummary {
     pub same: usize,
     /// The number of routes with differences, which the findings describe.
     pub different: usize,
-    /// The number of routes that return 503 until an operator resolves the cause, by cause.
+    /// The number of routes that fail closed, which means that they return 503 until an operator resolves the cause,
+    /// by cause.
     pub closed: BTreeMap<String, usize>,
 }
 

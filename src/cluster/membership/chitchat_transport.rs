@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_arrives_is_a_message_or_nothing() {
+    fn a_truncated_message_is_ignored() {
         let bad_cluster = ChitchatMessage::BadCluster.serialize_to_vec();
         assert_eq!(deserialize(&bad_cluster), Some(ChitchatMessage::BadCluster));
         assert_eq!(deserialize(&[]), None);

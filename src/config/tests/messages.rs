@@ -318,7 +318,7 @@ fn all_errors_of_a_file_come_at_once_in_its_order() {
 }
 
 #[test]
-fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
+fn invalid_or_excessive_yaml_is_rejected_with_its_position() {
     let deep = format!("a: {}{}", "[".repeat(70), "]".repeat(70));
     let bomb = (1..9).fold(
         "a0: &a0 [x, x, x, x, x, x, x, x, x]\n".to_owned(),

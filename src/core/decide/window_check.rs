@@ -247,7 +247,7 @@ impl WindowCheck<'_> {
             count_max: policy.limit,
         };
         if self.entry.can_quota_differ_from_limit {
-            self.adjust_quota(quota, access, counters, window, now)
+            self.quota_of_key(quota, access, counters, window, now)
         } else {
             quota
         }
@@ -255,7 +255,7 @@ impl WindowCheck<'_> {
 
     /// Applies the key's own limit, its refunds and the previous window to the rule's `quota`.
     #[inline(never)]
-    fn adjust_quota(
+    fn quota_of_key(
         &self,
         mut quota: Quota,
         access: QuotaPurpose,

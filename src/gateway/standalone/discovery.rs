@@ -104,7 +104,7 @@ impl PeerServices {
         };
         let is_alone = is_silent && live_peers(cluster).is_empty();
         let problem = PeerServiceNotFound { why };
-        service.problems.clone_inner().set_active(problem, is_alone);
+        service.problems.shared_problems().set_active(problem, is_alone);
         accepted
     }
 }

@@ -34,7 +34,7 @@ impl Problems {
     /// Returns the underlying set of problems, for the node's monitor.
     #[doc(hidden)]
     #[must_use]
-    pub fn clone_inner(&self) -> Arc<problem::Problems> {
+    pub fn shared_problems(&self) -> Arc<problem::Problems> {
         Arc::clone(&self.0)
     }
 }

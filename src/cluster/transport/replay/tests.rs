@@ -269,7 +269,7 @@ fn guard_with_challenge(now: Duration) -> (ReplayGuard, ReplayHandshake) {
 }
 
 #[test]
-fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
+fn a_handshake_response_needs_the_challenged_incarnation_and_a_recent_nonce() {
     let answer = |question: ReplayHandshake, of: u64, at: u64| {
         let (mut guard, _) = guard_with_challenge(Duration::ZERO);
         let greeting = ReplayHandshake {

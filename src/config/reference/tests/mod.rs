@@ -418,7 +418,7 @@ impl Schema {
 }
 
 #[test]
-fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
+fn the_schema_accepts_the_documented_examples_and_rejects_mistakes() {
     let schema = Schema::new();
     for (name, text) in read_example_files() {
         let document = parse_yaml(&text);

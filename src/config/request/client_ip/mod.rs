@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn forwarded_is_walked_the_same_way() {
+    fn the_rightmost_untrusted_element_of_forwarded_is_the_client() {
         let table: &[(&str, &[&str], &str)] = &[
             ("192.0.2.9", &["for=203.0.113.1"], "192.0.2.9"),
             (

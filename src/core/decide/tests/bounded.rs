@@ -53,7 +53,7 @@ fn without_a_share_nothing_is_admitted_and_rights_are_wanted() {
 }
 
 #[test]
-fn a_row_admits_what_it_is_allowed_and_names_what_it_lacks_until_the_limit_is_known_to_be_reached() {
+fn a_node_asks_for_tokens_beyond_its_allowance_until_the_limit_is_reached() {
     let a = parse_rule("a", &["10/minute"]);
     let limiter = build_bounded_limiter(vec![a.clone()], [(10, 4)]);
     let counters = Arc::clone(limiter.counters());

@@ -397,8 +397,7 @@ fn headers_are_kongs_on_admission_and_on_denial() {
 }
 
 #[test]
-fn the_generic_headers_of_equally_tight_windows_are_of_the_longer_and_other_lengths_are_named_by_their_seconds()
- {
+fn headers_prefer_the_longer_of_equally_tight_windows_and_name_custom_periods_in_seconds() {
     let limiter = build_limiter(
         vec![
             parse_rule("a", &["5/10s", "5/month"]),

@@ -199,7 +199,7 @@ impl Peers {
         self.local_health == NodeHealth::Lagging
     }
 
-    /// Returns the cluster as this node sees it as an arbiter.
+    /// Returns what this node needs to divide a limit: the nodes that it can ask, and how long it waits for them.
     pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster {
             reachable_nodes: &self.reachable_nodes,

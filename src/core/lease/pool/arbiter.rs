@@ -33,8 +33,8 @@ const IMPLICIT_LEASE_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
 const ARBITER_TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
 
-/// Unless traffic is heavy, a level is replicated if its refill takes longer than this. At 150 ms, ordinary
-/// traffic on three nodes took 11% more datagrams than at a second.
+/// Unless traffic is heavy, a level is replicated if its refill takes longer than this. A shorter time makes the headers of
+/// other nodes more current, and costs datagrams.
 const VISIBLE_REFILL_TIME_MIN: Duration = Duration::from_millis(250);
 
 /// The placeholder window in the messages of pools, which have no windows. No node creates a row for it.

@@ -69,7 +69,8 @@ impl MeteredRules {
         usage.is_some_and(TokenCost::is_money)
     }
 
-    /// Returns the counters of `worker` for the rule at `rule_index`, if its cost is reported.
+    /// Returns the cost metrics that `worker` writes for the rule at `rule_index`, or `None` if that rule takes no cost from
+    /// responses.
     pub(crate) fn worker_cost_counts(&self, rule_index: usize, worker: usize) -> Option<&RuleCostCounts> {
         self.rule(rule_index)?.counts.shard(worker)
     }

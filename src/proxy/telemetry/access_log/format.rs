@@ -63,7 +63,7 @@ pub(super) struct LogLine<'a> {
 pub(super) struct TextBuffers {
     line: String,
     /// The timestamp of the previous line in seconds, and its formatted text.
-    date: Option<(i64, String)>,
+    cached_date: Option<(i64, String)>,
 }
 
 impl LogLine<'_> {
@@ -84,16 +84,16 @@ impl LogLine<'_> {
     /// milliseconds, the route, the rate limit decision, the shadow rules that would have denied the request, the upstream,
     /// the counted client, and any token usage with its costs.
     pub(super) fn as_text<'b>(&self, buffers: &'b mut TextBuffers) -> &'b [u8] {
-        let (TextBuffers { line, date }, time) = (buffers, timestamp(self.time));
+        let (TextBuffers { line, cached_date }, time) = (buffers, timestamp(self.time));
         line.clear();
         line.shrink_to(4 * TYPICAL_LINE_BYTES);
         let second = time.as_second();
-        date.take_if(|(cached, _)| *cached != second);
+        cached_date.take_if(|(cached, _)| *cached != second);
         let new_date = || (second, time.strftime(" [%d/%b/%Y:%T +0000]").to_string());
         line.push_str(self.client);
         let consumer = self.consumer.map(|name| name.replace(' ', "%20"));
         push_field(line, " - ", consumer.as_deref());
-        line.push_str(&date.get_or_insert_with(new_date).1);
+        line.push_str(&cached_date.get_or_insert_with(new_date).1);
         push_field(line, " \"", Some(&self.method));
         push_field(line, " ", self.path.as_deref());
         let mut digits = itoa::Buffer::new();

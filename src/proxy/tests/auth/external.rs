@@ -174,7 +174,7 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
 }
 
 #[tokio::test]
-async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
+async fn client_values_of_copy_headers_are_removed_from_the_subrequest_and_the_trailers() {
     let app = MockUpstream::spawn(|mut peer, _| async move {
         peer.read_head().await.unwrap();
         let body = peer.read_until("\r\n\r\n").await.unwrap();

@@ -128,7 +128,7 @@ async fn a_larger_body_is_refused_whether_or_not_its_length_is_told() {
 }
 
 #[tokio::test]
-async fn a_request_keeps_its_name_or_gets_one_and_its_query_and_fields_are_changed() {
+async fn the_example_sets_a_request_id_and_transforms_the_query_and_headers() {
     let (gateway, _upstream) = start_example_gateway().await;
     with_timeout(async {
         let line = "GET /search?q=a+b&debug=1&page=2";

@@ -12,8 +12,9 @@ use crate::upstream::client::http2::multiplexed::is_past;
 use crate::upstream::client::socket::UpstreamStream;
 use crate::upstream::pool::permit_wait::RECHECK_INTERVAL;
 
-/// After requests have waited for this many intervals, even an HTTP/2 connection that was just used is closed if it is idle.
-const RECHECKS_BEFORE_CLOSING_ALL: u32 = 4;
+/// While other workers wait for a connection, this worker closes its HTTP/2 connections that have no streams. For this many
+/// rechecks, it keeps those that it has used since the previous one.
+const RECHECKS_THAT_KEEP_USED_CONNECTIONS: u32 = 4;
 
 impl EndpointPool {
     /// Offers a connection to all workers, and releases its permit.
@@ -101,7 +102,7 @@ impl EndpointPool {
                         .into_iter()
                         .for_each(|idle| pool.add_spare(idle));
                     if pool.limit().has_waiters() && pool.queue.is_empty() {
-                        pool.close_idle_http2(rechecks < RECHECKS_BEFORE_CLOSING_ALL);
+                        pool.close_idle_http2(rechecks < RECHECKS_THAT_KEEP_USED_CONNECTIONS);
                     }
                     if pool.connections.http2_conns.borrow().is_empty() {
                         break;
