@@ -20,6 +20,7 @@ impl<'a> Registers<'a> {
             rule,
             key,
             mode,
+            is_sent_by_rescan: false,
         }
     }
 

@@ -404,12 +404,29 @@ fn buckets_are_processed_in_slices() {
 
 #[test]
 fn levels_for_a_new_rate_reach_peers_evenly() {
+    let rows = levels_received_per_millisecond("40/hour burst 20");
+    assert!(rows.iter().all(|rows| *rows < super::SLICE_ROWS / 2), "{rows:?}");
+}
+
+#[test]
+fn levels_for_a_new_period_reach_peers_at_the_pace_of_a_rescan() {
+    let rows = levels_received_per_millisecond("40/2h burst 20");
+    // A rescan sends four slices in 10 ms, and one more at each end of that time. Without pacing, there are ten.
+    let mut rows_per_10_ms = rows.windows(10).map(|rows| rows.iter().sum::<usize>());
+    assert!(
+        rows_per_10_ms.all(|rows| rows <= 6 * super::SLICE_ROWS),
+        "{rows:?}"
+    );
+}
+
+/// Changes a bucket to `new_limit`, and checks that a peer receives the levels of all clients.
+fn levels_received_per_millisecond(new_limit: &str) -> Vec<usize> {
     let mut cluster = Cluster::new("20/hour burst 20", SyncMode::Gossip);
     let clients = 10_000;
     cluster.send_requests_of(clients, Outcome::Admitted);
     cluster.run_for(6);
     for node in &cluster.nodes {
-        node.limiter.set_rules(rules("40/hour burst 20"), START);
+        node.limiter.set_rules(rules(new_limit), START);
     }
     let received = |cluster: &Cluster| cluster.nodes[1].replication.rows_of(&replica(0));
     let rows_per_millisecond = Vec::from_iter((0..5_000).map(|_| {
@@ -421,12 +438,7 @@ fn levels_for_a_new_rate_reach_peers_evenly() {
         rows_per_millisecond.iter().sum::<usize>() >= clients,
         "{rows_per_millisecond:?}"
     );
-    assert!(
-        rows_per_millisecond
-            .iter()
-            .all(|rows| *rows < super::SLICE_ROWS / 2),
-        "{rows_per_millisecond:?}"
-    );
+    rows_per_millisecond
 }
 
 #[test]

@@ -276,6 +276,8 @@ impl Registers<'_> {
     fn shared(self) -> Self {
         Self {
             key: SHARED_LABEL_KEY,
+            // Peers need the label before its levels.
+            is_sent_by_rescan: false,
             ..self
         }
     }

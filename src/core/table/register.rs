@@ -23,6 +23,8 @@ pub(crate) struct Registers<'a> {
     pub(crate) rule: RuleId,
     pub(crate) key: KeyHash,
     pub(crate) mode: SyncMode,
+    /// Whether the caller requests a rescan after its writes. They are then sent at a pace at which peers can merge them.
+    pub(crate) is_sent_by_rescan: bool,
 }
 
 impl Registers<'_> {
@@ -64,8 +66,11 @@ impl Registers<'_> {
 
     /// Raises a register. Returns false if the table has no room for it.
     pub(super) fn raise(self, kind: CompanionKind, window: Window, value: u64, now: UnixMillis) -> bool {
-        self.counters
-            .raise_register(&self.row_key(kind, window), value, now)
+        let key = self.row_key(kind, window);
+        if self.is_sent_by_rescan {
+            return self.counters.raise_register_unlisted(&key, value, now).is_some();
+        }
+        self.counters.raise_register(&key, value, now)
     }
 
     pub(super) fn row_key(self, kind: CompanionKind, window: Window) -> RowKey {

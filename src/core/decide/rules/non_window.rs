@@ -236,6 +236,7 @@ impl NonWindowLimits {
             rule: self.ban.as_ref()?.id,
             key,
             mode: self.mode,
+            is_sent_by_rescan: false,
         })
     }
 

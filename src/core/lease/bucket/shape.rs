@@ -180,7 +180,7 @@ impl Bucket {
 
     /// Takes over the levels of `previous`, which is this bucket before its rule changed. If the bucket ID changed, every node
     /// copies the levels. If the ID is the same and the bucket is shared, the conversion is left to the arbiters. A node that
-    /// may yet find peers leaves it to its first sweep.
+    /// may yet find peers leaves it to its first sweep. The caller must request a rescan, which sends the new levels.
     pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
         if previous.id != self.id {
             counters.pools().save_bucket_levels(previous, counters, now);
@@ -199,7 +199,9 @@ impl Bucket {
         }
         for key in keys {
             let [mut from, to] = [previous, self].map(|bucket| {
-                let registers = Registers::for_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
+                let mut registers =
+                    Registers::for_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
+                registers.is_sent_by_rescan = true;
                 (registers, bucket.shape_of(counters, key, now))
             });
             if previous.id == self.id

@@ -254,8 +254,22 @@ impl CounterTable {
 
     /// Raises a register. Returns false if the table has no room for it.
     pub(crate) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
-        let row = self.find_or_insert_for_request(key, now);
-        row.inspect(|row| self.restore_local_count(*row, value)).is_some()
+        let row = self.raise_register_unlisted(key, value, now);
+        row.inspect(|row| self.mark_changed(row.slot)).is_some()
+    }
+
+    /// Raises a register without listing its row as changed.
+    pub(super) fn raise_register_unlisted(
+        &self,
+        key: &RowKey,
+        value: u64,
+        now: UnixMillis,
+    ) -> Option<RowRef> {
+        let row = self.find_or_insert_for_request(key, now)?;
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.raise_local_count(row.epoch, value);
+        }
+        Some(row)
     }
 
     /// Returns the number of rows that share the rule and the window of `key`.
