@@ -82,6 +82,21 @@ impl PeerLogVersions {
     }
 }
 
+/// The phase of catching up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    /// The initial sync.
+    #[default]
+    Starting,
+    /// The initial sync, after a stall. The claims of the peers are outdated, so [`Phase::Resuming`] follows.
+    StartingAfterStall,
+    /// A further sync after a stall.
+    Resuming,
+    Done,
+    /// The missing versions did not arrive.
+    TimedOut,
+}
+
 /// Tracks whether this node has caught up with its peers after a start or a stall.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
@@ -91,48 +106,44 @@ pub(crate) struct CatchUp {
     /// The lowest number of missing versions so far, and the time at which it was reached.
     fewest_missing_versions: Option<Version>,
     progressed_at: Duration,
-    is_done: bool,
-    has_caught_up_before: bool,
-    /// Whether the node has stalled during its initial sync, and must therefore catch up once more.
-    has_outdated_claims: bool,
-    /// Whether catching up ended because the missing versions did not arrive.
-    has_timed_out: bool,
+    phase: Phase,
 }
 
 impl CatchUp {
     /// Restarts catching up. The peers are already known, so the first one that replies is sufficient. A starting node first
     /// finishes its initial sync: on an overloaded host, it would otherwise never become ready.
     pub(crate) fn restart_after_stall(&mut self, now: Duration) {
-        if self.is_starting() {
-            return self.record_stall(now);
+        match self.phase {
+            Phase::Starting | Phase::StartingAfterStall => self.record_stall(now),
+            Phase::Resuming | Phase::Done | Phase::TimedOut => self.resume(now),
         }
+    }
+
+    fn resume(&mut self, now: Duration) {
         *self = Self {
             first_peer_seen_at: Some(now.saturating_sub(PEER_DISCOVERY_TIME_MIN)),
             progressed_at: now,
-            has_caught_up_before: true,
+            phase: Phase::Resuming,
             ..Self::default()
         };
     }
 
     /// Records a stall. After its first one, a starting node looks for peers again.
     pub(crate) fn record_stall(&mut self, now: Duration) {
-        if self.is_starting() && !std::mem::replace(&mut self.has_outdated_claims, true) {
+        if self.phase == Phase::Starting {
+            self.phase = Phase::StartingAfterStall;
             self.first_peer_seen_at = self.first_peer_seen_at.map(|_| now);
         }
     }
 
-    fn is_starting(&self) -> bool {
-        !self.is_done && !self.has_caught_up_before
-    }
-
     /// Returns whether catching up has ended.
     pub(crate) fn is_done(&self) -> bool {
-        self.is_done
+        matches!(self.phase, Phase::Done | Phase::TimedOut)
     }
 
     /// Returns whether catching up timed out while waiting for a claimed version or for the first digest.
     pub(crate) fn has_timed_out(&self) -> bool {
-        self.has_timed_out
+        self.phase == Phase::TimedOut
     }
 
     /// Returns the peers that claim versions that this node still lacks.
@@ -144,7 +155,7 @@ impl CatchUp {
 
     /// Records the claims in one digest page from `sender`.
     pub(crate) fn handle_digest(&mut self, sender: &ReplicaId, page: &Digest) {
-        if self.is_done || digest::is_list_page(page) {
+        if self.is_done() || digest::is_list_page(page) {
             return;
         }
         let has_room = self.peers.len() < CATCH_UP_PEERS_MAX;
@@ -163,7 +174,7 @@ impl CatchUp {
 
     /// Checks whether the missing versions have arrived, and finishes catching up if so.
     pub(crate) fn check(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
-        if self.is_done {
+        if self.is_done() {
             return;
         }
         let (mut has_digest, mut lacks) = (false, false);
@@ -179,20 +190,25 @@ impl CatchUp {
         }
         let seen_at = self.first_peer_seen_at;
         let is_discovered = seen_at.is_some_and(|at| at + PEER_DISCOVERY_TIME_MIN <= now);
-        self.is_done = has_digest && !lacks && is_discovered;
-        if self.is_done && self.has_outdated_claims {
-            self.restart_after_stall(now);
+        if has_digest && !lacks && is_discovered {
+            match self.phase {
+                Phase::StartingAfterStall => self.resume(now),
+                _ => self.phase = Phase::Done,
+            }
         }
     }
 
     /// Restarts catching up when the first live peer appears or the last one disappears.
     pub(crate) fn handle_membership(&mut self, has_peers: bool, now: Duration) {
-        if self.is_done || has_peers == self.first_peer_seen_at.is_some() {
+        if self.is_done() || has_peers == self.first_peer_seen_at.is_some() {
             return;
         }
         *self = Self {
             first_peer_seen_at: has_peers.then_some(now),
-            has_caught_up_before: self.has_caught_up_before,
+            phase: match self.phase {
+                Phase::Resuming => Phase::Resuming,
+                _ => Phase::Starting,
+            },
             progressed_at: now,
             ..Self::default()
         };
@@ -200,15 +216,16 @@ impl CatchUp {
 
     /// Checks progress and the timeout at the start of a round of digests. Call [`CatchUp::check`] first.
     pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
-        if self.is_done || self.first_peer_seen_at.is_none() {
+        if self.is_done() || self.first_peer_seen_at.is_none() {
             return;
         }
         let remaining = self.count_missing_versions(origins, logs);
         if self.fewest_missing_versions.is_none_or(|least| remaining < least) {
             (self.fewest_missing_versions, self.progressed_at) = (Some(remaining), now);
         }
-        self.has_timed_out = self.progressed_at + PROGRESS_TIMEOUT <= now;
-        self.is_done = self.has_timed_out;
+        if self.progressed_at + PROGRESS_TIMEOUT <= now {
+            self.phase = Phase::TimedOut;
+        }
     }
 
     /// Returns the number of versions that peers claim and that have not been received.
