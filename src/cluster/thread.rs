@@ -41,9 +41,7 @@ use crate::error::ClusterError;
 use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
 use crate::membership::handshake_filter::{FilterBypass, HandshakeFilter};
-use crate::membership::task::{
-    LegacyReplicas, Membership, MembershipChannels, MembershipCommand, MembershipConfig,
-};
+use crate::membership::task::{Membership, MembershipChannels, MembershipCommand, MembershipConfig};
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 
@@ -80,7 +78,6 @@ struct Channels {
     to_membership: mpsc::Sender<MembershipCommand>,
     driver_commands: mpsc::Receiver<DriverCommand>,
     peer_queries: mpsc::Sender<PeerQuery>,
-    legacy_replicas: LegacyReplicas,
     signals: Signals,
     status: Arc<ArcSwap<ClusterStatus>>,
     lease_health: Arc<ArcSwap<LeaseHealth>>,
@@ -166,8 +163,6 @@ impl GossipThread {
         let (view_sender, view) = watch::channel(Arc::new(ClusterView::default()));
         let (mode_sender, mode) = watch::channel(self.mode);
         let (limits_sender, limits) = watch::channel(Arc::new(self.limit_changes.clone()));
-        let monitored_values = watch::Sender::default();
-        let new_replicas = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
         let (membership_sender, membership_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
@@ -176,7 +171,7 @@ impl GossipThread {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
             snapshot_store: self.snapshot_store.clone(),
             coverage_history: Mutex::new(self.history.clone()),
-            legacy_replicas: Arc::default(),
+            observations: Arc::default(),
             peer_queries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
             rejected_senders: socket.rejected_senders.clone(),
@@ -189,8 +184,6 @@ impl GossipThread {
             view: view.clone(),
             mode: mode.clone(),
             limit_changes: limits,
-            monitored_values: monitored_values.subscribe(),
-            new_replicas: new_replicas.subscribe(),
             ready: signals.ready.subscribe(),
             exit_result: outcome,
             membership_commands: membership_sender.clone(),
@@ -201,9 +194,7 @@ impl GossipThread {
                 mode: mode_sender,
                 limits: limits_sender,
                 view: view_sender,
-                legacy_replicas: Arc::clone(&handle.legacy_replicas),
-                monitored_values,
-                new_replicas,
+                observations: Arc::clone(&handle.observations),
                 commands: membership_commands,
             },
             view,
@@ -211,7 +202,6 @@ impl GossipThread {
             to_membership: membership_sender,
             driver_commands,
             peer_queries: inquiry_sender,
-            legacy_replicas: Arc::clone(&handle.legacy_replicas),
             signals,
             status,
             lease_health: Arc::clone(&handle.lease_health),
@@ -280,6 +270,7 @@ impl GossipThread {
         let counters = Arc::clone(limiter.counters());
         let gossip_transport = GossipTransport::new(sender, inbox, handshakes, clock, counters);
         let senders = gossip_transport.senders.clone();
+        let observations = Arc::clone(&channels.membership.observations);
         let membership = Membership::start(
             self.membership,
             gossip_transport,
@@ -303,8 +294,13 @@ impl GossipThread {
         let receiver = Receiver::new(Arc::clone(&transport), &me);
         let overhead = DatagramCipher::OVERHEAD_BYTES;
         let message_bytes = self.datagram_bytes_max.saturating_sub(overhead);
-        let (older, inquiries) = (channels.legacy_replicas, channels.peer_queries);
-        let clients = ClientSyncDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
+        let clients = ClientSyncDriver::new(
+            &me,
+            Arc::clone(&limiter),
+            message_bytes,
+            observations,
+            channels.peer_queries,
+        );
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
         let mut driver = Driver {
             pending_flush_ticket: None,

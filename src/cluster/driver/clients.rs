@@ -19,7 +19,7 @@ use weir_core::membership::{ClusterView, Member};
 use weir_core::replica::ReplicaId;
 
 use super::recent_questions::RecentQuestions;
-use crate::membership::task::LegacyReplicas;
+use crate::membership::observations::SharedObservations;
 use crate::transport::socket::Sender;
 
 /// The interval for resending an unanswered survey question.
@@ -68,7 +68,7 @@ struct Survey {
 pub(crate) struct ClientSyncDriver {
     pub(crate) client_sync: ClientSync,
     view: Arc<ClusterView>,
-    legacy_replicas: LegacyReplicas,
+    observations: SharedObservations,
     surveys: HashMap<u64, Survey>,
     last_survey_id: u64,
     peer_queries: mpsc::Sender<PeerQuery>,
@@ -80,13 +80,13 @@ impl ClientSyncDriver {
         me: &ReplicaId,
         limiter: Arc<Limiter>,
         message_bytes: usize,
-        older: LegacyReplicas,
+        observations: SharedObservations,
         queries: mpsc::Sender<PeerQuery>,
     ) -> Self {
         Self {
             client_sync: ClientSync::new(me, limiter, message_bytes),
             view: Arc::default(),
-            legacy_replicas: older,
+            observations,
             surveys: HashMap::new(),
             last_survey_id: 0,
             peer_queries: queries,
@@ -96,7 +96,8 @@ impl ClientSyncDriver {
 
     pub(crate) fn handle_cluster_view(&mut self, view: Arc<ClusterView>, now: Now) {
         let peers = view.members.iter().filter(|member| member.is_staying_peer());
-        let peers = peers.filter(|member| !self.legacy_replicas.load().contains(&member.replica));
+        let peers =
+            peers.filter(|member| !self.observations.load().legacy_replicas.contains(&member.replica));
         let ring = peers.map(|member| SyncPeer::new(&member.replica, member.address));
         self.client_sync.set_peers(ring.collect(), now);
         self.view = view;
@@ -163,7 +164,7 @@ impl ClientSyncDriver {
         let is_target = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
         for member in self.view.members.iter().filter(is_target) {
             let replica = member.replica.clone();
-            if self.legacy_replicas.load().contains(&replica) {
+            if self.observations.load().legacy_replicas.contains(&replica) {
                 replies.push((replica, SurveyReply::Unsupported));
             } else {
                 waiting.push((replica, SyncPeer::new(&member.replica, member.address)));

@@ -34,7 +34,8 @@ use crate::driver::clients::{PeerQuery, SurveyReplies};
 use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
-use crate::membership::task::{LegacyReplicas, MembershipCommand, MonitoredValues};
+use crate::membership::observations::SharedObservations;
+use crate::membership::task::MembershipCommand;
 use crate::transport::rejections::RejectedSenders;
 
 /// The maximum number of rows in one request for counts.
@@ -51,7 +52,7 @@ pub struct ClusterHandle {
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
     pub(super) snapshot_store: Option<Arc<SnapshotStore>>,
     pub(super) coverage_history: Mutex<CoverageHistory>,
-    pub(super) legacy_replicas: LegacyReplicas,
+    pub(super) observations: SharedObservations,
     pub(super) peer_queries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
     /// The address that was advertised at startup.
     pub(super) address: SocketAddr,
@@ -64,8 +65,6 @@ pub struct ClusterHandle {
     pub(super) awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
     pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
-    pub(super) monitored_values: watch::Receiver<MonitoredValues>,
-    pub(super) new_replicas: watch::Receiver<BTreeSet<ReplicaId>>,
     pub(super) limit_changes: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
     pub(super) exit_result: watch::Receiver<Option<GossipExitResult>>,
@@ -134,7 +133,7 @@ impl ClusterHandle {
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         let mut members = self.view.borrow().members.clone();
-        let new = self.new_replicas.borrow();
+        let new = &self.observations.load().new_replicas;
         members.retain(|member| member.live || !new.contains(&member.replica));
         members
     }
@@ -150,7 +149,14 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn has_new_member(&self) -> bool {
-        !self.new_replicas.borrow().is_empty()
+        !self.observations.load().new_replicas.is_empty()
+    }
+
+    /// Returns the last time at which this process saw `sync.min_replicas` live nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn complete_at(&self) -> UnixMillis {
+        self.observations.load().complete_at
     }
 
     /// Publishes the periods in whose current bounded windows this node holds no share.
@@ -387,7 +393,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn peers_without_client_sync(&self) -> Vec<ReplicaId> {
-        let (view, older) = (self.view.borrow(), self.legacy_replicas.load());
+        let (view, older) = (self.view.borrow(), &self.observations.load().legacy_replicas);
         let peers = view.peers.iter().map(|(replica, _)| replica);
         peers.filter(|replica| older.contains(replica)).cloned().collect()
     }
@@ -500,7 +506,7 @@ impl ClusterHandle {
 
     /// Returns the value of each live node under `key`, which is one of [`attributes::MONITORED_KEYS`].
     fn published(&self, key: &str) -> BTreeMap<ReplicaId, String> {
-        let values = self.monitored_values.borrow();
+        let values = &self.observations.load().monitored_values;
         values.get(key).cloned().unwrap_or_default()
     }
 

@@ -9,7 +9,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use chitchat::{
     Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle,
     spawn_chitchat,
@@ -30,6 +29,7 @@ use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
 use super::node_states::{histories, latest_suspension, live_values, read_members};
+use super::observations::{Observations, SharedObservations};
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;
@@ -103,6 +103,7 @@ pub(crate) struct Membership {
     flusher: Flusher,
     clock: Clock,
     failure_timeout: Duration,
+    replicas_min: usize,
     filter_bypass: FilterBypass,
     departure_receipts: DepartureReceipts,
     /// The sync mode that this node publishes.
@@ -126,9 +127,7 @@ pub(crate) struct MembershipChannels {
     pub(crate) mode: watch::Sender<ModeVersion>,
     pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
     pub(crate) view: watch::Sender<Arc<ClusterView>>,
-    pub(crate) legacy_replicas: LegacyReplicas,
-    pub(crate) monitored_values: watch::Sender<MonitoredValues>,
-    pub(crate) new_replicas: watch::Sender<BTreeSet<ReplicaId>>,
+    pub(crate) observations: SharedObservations,
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
 
@@ -176,6 +175,7 @@ impl Membership {
             suspended_before: UnixMillis(0),
             chitchat: Arc::new(handle),
             failure_timeout: failure_timeout(&config),
+            replicas_min: config.replicas_min as usize,
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
             channels,
@@ -272,24 +272,29 @@ impl Membership {
 
     async fn refresh_view(&mut self) {
         let records = &mut self.peer_records;
+        let mut observations = Observations::default();
         let read = |chitchat: &mut Chitchat| {
             let keys = attributes::MONITORED_KEYS.iter();
             let values = keys.map(|key| {
                 let parse = |value: &str| attributes::read_monitored(key, value);
                 (*key, live_values(chitchat, key, parse))
             });
-            self.channels.monitored_values.send_replace(values.collect());
+            observations.monitored_values = values.collect();
             let current = live_values(chitchat, attributes::SUPPORTS_CLIENT_SYNC_KEY, |_| Some(()));
             let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
             let legacy = all.filter(|replica| !current.contains_key(replica));
-            self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
+            observations.legacy_replicas = legacy.collect();
             let members = read_members(chitchat, records);
             let unready = live_values(chitchat, attributes::READINESS_KEY, attributes::read_ready);
             (members, unready, latest_suspension(chitchat))
         };
         let (sightings, unready, suspended_before) = self.chitchat.with_chitchat(read).await;
         let mut view = self.table.build_cluster_view(sightings, self.clock.monotonic());
-        self.record_new_replicas(&view);
+        observations.new_replicas = self.record_new_replicas(&view);
+        observations.complete_at = match 1 + view.peers.len() >= self.replicas_min {
+            true => self.clock.now().wall,
+            false => self.channels.observations.load().complete_at,
+        };
         view.lacking = unready;
         view.malformed_records = self.peer_records.malformed_count();
         if let Some(next) = self.follow_cluster_mode(&view).await {
@@ -313,6 +318,7 @@ impl Membership {
         if previous.replicas != view.replicas {
             self.limiter.set_replicas(view.replicas);
         }
+        self.channels.observations.store(Arc::new(observations));
         if *previous != view {
             // Other nodes may not know of this membership change yet.
             self.filter_bypass.activate(self.clock.monotonic());
@@ -320,9 +326,8 @@ impl Membership {
         }
     }
 
-    /// Records the replicas that were discovered too recently to have failed. chitchat lists a new replica as dead until its
-    /// second heartbeat.
-    fn record_new_replicas(&mut self, view: &ClusterView) {
+    /// Records when each member of `view` was discovered, and returns [`Observations::new_replicas`].
+    fn record_new_replicas(&mut self, view: &ClusterView) -> BTreeSet<ReplicaId> {
         let now = self.clock.monotonic();
         let known = std::mem::take(&mut self.discovered_at);
         let mut new = BTreeSet::new();
@@ -333,7 +338,7 @@ impl Membership {
                 new.insert(member.replica.clone());
             }
         }
-        self.channels.new_replicas.send_replace(new);
+        new
     }
 
     /// Runs `change` on another thread, because it can convert every bucket, or wait for a reload that does.
@@ -599,12 +604,6 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
     let exited = || anyhow::anyhow!("the chitchat membership task exited unexpectedly");
     MembershipStopped(result.err().unwrap_or_else(exited))
 }
-
-/// The values that live nodes publish under [`attributes::MONITORED_KEYS`], by key.
-pub(crate) type MonitoredValues = BTreeMap<&'static str, BTreeMap<ReplicaId, String>>;
-
-/// The replicas whose version does not support per-client records. The membership task updates it before it publishes a view.
-pub(crate) type LegacyReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
 
 #[cfg(test)]
 mod tests;

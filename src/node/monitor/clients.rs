@@ -34,7 +34,7 @@ impl Monitor {
     #[must_use]
     pub fn missing_nodes_gap(&self, window: Window, now: UnixMillis) -> Option<UsageGap> {
         let cluster = self.cluster_state();
-        let complete_at = *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let complete_at = self.cluster.complete_at();
         let (start, end) = (window.start.max(complete_at), window.end.min(now));
         let (count, addresses) = (cluster.unknown_node_count, cluster.missing_addresses());
         (count > 0 && start < end && !addresses.is_empty()).then(|| {

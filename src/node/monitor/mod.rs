@@ -25,9 +25,9 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
 use weir_config::{AccessDigest, Config};
+use weir_core::SyncMode;
 use weir_core::decide::Limiter;
 use weir_core::replica::ReplicaId;
-use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
 use weir_telemetry::problem::{self, Problem, Problems, join_names};
@@ -35,7 +35,6 @@ use weir_telemetry::problem::{self, Problem, Problems, join_names};
 use crate::counts::{DecisionCounts, RuleStats};
 use crate::history::known_nodes::KnownNodes;
 use crate::history::store::History;
-use crate::peers::NodeState;
 use seeds::ExpectedCluster;
 use split_cluster::{Rejections, SplitDetector};
 
@@ -69,12 +68,11 @@ pub struct Monitor {
     lease_wait_max: Duration,
     sources: MonitorSources,
     access_digest: Mutex<AccessDigest>,
-    /// The last time at which `sync.min_replicas` nodes were live.
-    complete_at: Mutex<UnixMillis>,
     history: History,
     known_nodes: Mutex<KnownNodes>,
     problem_set: Problems,
-    split_detector: Mutex<SplitDetector>,
+    /// The senders of rejected datagrams that appear to belong to this cluster, as of the last tick.
+    rejections: Mutex<Rejections>,
 }
 
 impl Monitor {
@@ -111,11 +109,10 @@ impl Monitor {
             expected: ExpectedCluster::new(config),
             lease_wait_max: config.sync.confirmation_wait,
             sources,
-            complete_at: Mutex::default(),
             access_digest: Mutex::default(),
             known_nodes: Mutex::default(),
             problem_set: Problems::default(),
-            split_detector: Mutex::default(),
+            rejections: Mutex::default(),
         }
     }
 
@@ -131,15 +128,10 @@ impl Monitor {
         self.add_raised_problems(self.detect_problems())
     }
 
-    /// Returns this node's view of the cluster, and records whether it is complete. The monitor calls it every second.
+    /// Returns this node's view of the cluster.
     #[must_use]
     pub fn cluster_state(&self) -> ClusterState {
-        let state = ClusterState::read(self);
-        let live_peers = state.peers.iter().filter(|peer| peer.state != NodeState::Dead);
-        if self.expected.shortfall(1 + live_peers.count()) == 0 {
-            *self.complete_at.lock().unwrap_or_else(PoisonError::into_inner) = wall_clock();
-        }
-        state
+        ClusterState::read(self)
     }
 
     /// Returns the problems that each live peer has published.
@@ -189,6 +181,7 @@ impl Monitor {
         let logged = Problems::default();
         let mut published = problem::encode::<Problem>(&[]);
         let mut published_periods = BTreeSet::new();
+        let mut split_detector = SplitDetector::default();
         let mut ticks = tokio::time::interval(PROBLEM_REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -198,6 +191,7 @@ impl Monitor {
             }
             self.history.collect(wall_clock());
             self.observe_members(wall_clock());
+            self.update_rejections(&mut split_detector);
             let detected = self.detect_problems();
             logged.replace_all([self.relevant_cluster_problems(), detected.clone()].concat());
             let mut local = self.add_raised_problems(detected);
@@ -238,19 +232,25 @@ impl Monitor {
         problems
     }
 
-    /// Returns the senders of rejected datagrams that appear to belong to this cluster.
     fn rejections(&self) -> Rejections {
+        self.rejections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    fn update_rejections(&self, detector: &mut SplitDetector) {
         let (status, members) = (self.cluster.status(), self.cluster.members());
         let silent = Vec::from_iter(status.discovery.silent_addresses().iter().map(|it| it.address));
         let peers = members.iter().filter(|member| member.is_staying_peer());
         let peers = Vec::from_iter(peers.map(|member| member.address));
-        let mut detector = self.split_detector.lock().unwrap_or_else(PoisonError::into_inner);
-        detector.update(
+        let rejections = detector.update(
             self.cluster.take_rejected_senders(),
             &silent,
             &peers,
             wall_clock(),
-        )
+        );
+        *self.rejections.lock().unwrap_or_else(PoisonError::into_inner) = rejections;
     }
 
     fn add_raised_problems(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
