@@ -35,7 +35,6 @@ use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
 use crate::driver::clients::{ClientSyncDriver, PeerQuery, QUEUED_QUERIES_MAX};
 use crate::driver::event_loop::{Driver, DriverCommand};
-use crate::driver::peer_list::PeerList;
 use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
 use crate::flusher::Flusher;
@@ -305,7 +304,6 @@ impl GossipThread {
         let mut driver = Driver {
             pending_flush_ticket: None,
             replication,
-            peers: PeerList::default(),
             escrow,
             client_sync_driver: clients,
             receiver,

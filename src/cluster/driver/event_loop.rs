@@ -15,7 +15,7 @@ use weir_core::Now;
 use weir_core::bounded::{EscrowStatus, ForgetError};
 use weir_core::clients::{ClientSync, PeerReply, SurveyQuery, SyncContext};
 use weir_core::gossip::Replication;
-use weir_core::gossip::codec::{self, DeltaRow};
+use weir_core::gossip::codec::DeltaRow;
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::ClusterView;
 use weir_core::readings::{RowCount, RowCounts};
@@ -25,7 +25,6 @@ use weir_telemetry::log::{debug, warn};
 
 use super::bounded::EscrowDriver;
 use super::clients::{ClientSyncDriver, PeerQuery, SurveyReplies};
-use super::peer_list::PeerList;
 use super::readiness::Readiness;
 use crate::clock::{self, Clock};
 use crate::discovery::status::DiscoveryStatus;
@@ -78,7 +77,6 @@ pub(crate) enum DriverCommand {
 /// The event loop's state: the replication core with its socket and channels.
 pub(crate) struct Driver {
     pub(crate) replication: Replication,
-    pub(crate) peers: PeerList,
     pub(crate) escrow: EscrowDriver,
     pub(crate) client_sync_driver: ClientSyncDriver,
     pub(crate) transport: Arc<Transport>,
@@ -157,13 +155,7 @@ impl Driver {
             self.replication.set_frame_versions(&view);
             self.receiver.set_has_legacy_peers(view.has_unnumbered);
             let now = self.clock.now();
-            // Without its peers, a starting node would take itself for caught up.
-            let awaits_after = self
-                .readiness
-                .is_ready()
-                .then(|| self.replication.me().generation);
-            self.peers.set_live(&view.peers, awaits_after, now.monotonic);
-            self.replication.handle_membership(&self.peers.added(), now);
+            self.replication.handle_membership(&view.peers, now);
             self.escrow.handle_cluster_view(&view, now);
             self.readiness.set_has_peers(!view.peers.is_empty());
             self.client_sync_driver.handle_cluster_view(view, now);
@@ -186,9 +178,6 @@ impl Driver {
         }
         let now = self.clock.now();
         if now.monotonic >= self.replication.poll_timeout() {
-            if self.peers.add_overdue(now.monotonic) {
-                self.replication.handle_membership(&self.peers.added(), now);
-            }
             self.replication.handle_timeout(now);
         }
         let more_to_send = self.send_datagram_batch().await;
@@ -236,7 +225,7 @@ impl Driver {
                     self.postponed_frames.push_back(frame.to_vec());
                 }
                 Some(Received::Frame(frame)) => {
-                    handle_frame(&mut self.replication, &mut self.peers, &self.clock, frame);
+                    handle_frame(&mut self.replication, &self.clock, frame);
                 }
                 Some(Received::MembershipMessage(from, message)) if ClientSync::is_sync_message(&message) => {
                     self.client_sync_driver
@@ -258,7 +247,7 @@ impl Driver {
                         return false;
                     };
                     self.send_datagram_batch().await;
-                    handle_frame(&mut self.replication, &mut self.peers, &self.clock, &frame);
+                    handle_frame(&mut self.replication, &self.clock, &frame);
                 }
             }
             if now.monotonic >= *send_at.get_or_insert(now.monotonic + REPLY_DELAY_MAX) {
@@ -268,7 +257,7 @@ impl Driver {
         }
         // The socket of an overloaded node is never empty.
         if let Some(frame) = self.postponed_frames.pop_front() {
-            handle_frame(&mut self.replication, &mut self.peers, &self.clock, &frame);
+            handle_frame(&mut self.replication, &self.clock, &frame);
         }
         true
     }
@@ -303,8 +292,11 @@ impl Driver {
         if became_ready && replication.misses_counts() {
             warn!("initial counter sync incomplete; serving with some counts missing");
         }
+        if became_ready {
+            self.replication.set_ready();
+        }
         if self.leave_reply.is_some()
-            && replication.is_acknowledged()
+            && self.replication.is_acknowledged()
             && self.escrow.can_exit()
             && self.client_sync_driver.client_sync.are_all_records_acked()
             && let Some(acknowledged) = self.leave_reply.take()
@@ -388,13 +380,9 @@ impl Driver {
     }
 }
 
-fn handle_frame(replication: &mut Replication, peers: &mut PeerList, clock: &Clock, frame: &[u8]) {
+fn handle_frame(replication: &mut Replication, clock: &Clock, frame: &[u8]) {
     // A time from before a stall could be earlier than the frame's timestamp, so the sender's clock would appear to be ahead.
-    let now = clock.now();
-    if peers.handle_frame(|| codec::decode_sender(frame)) {
-        replication.handle_membership(&peers.added(), now);
-    }
-    if let Err(error) = replication.handle_datagram(frame, now) {
+    if let Err(error) = replication.handle_datagram(frame, clock.now()) {
         debug!(%error, "replication frame refused");
     }
 }

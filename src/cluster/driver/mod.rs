@@ -1,7 +1,6 @@
 //! Runs the state machines of `weir-core` on the gossip thread, with a real socket and clock.
 //!
 //! - `event_loop`: replication of counters, and the order of each iteration.
-//! - `peer_list`: when replication learns of a new peer.
 //! - `clients`: replication of client records, and surveys.
 //! - `recent_questions`: recognizes a survey that a peer repeats.
 //! - `bounded`, `bounded_log`: bounded mode, and its log lines.
@@ -11,6 +10,5 @@ pub(crate) mod bounded;
 mod bounded_log;
 pub(crate) mod clients;
 pub(crate) mod event_loop;
-pub(crate) mod peer_list;
 pub(crate) mod readiness;
 mod recent_questions;

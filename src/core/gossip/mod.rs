@@ -5,6 +5,7 @@
 //!
 //! - `g_counter`: the counter that is replicated, and the laws of its merge.
 //! - `replication`: [`Replication`], which connects the parts below, leases and bounded mode.
+//! - `peer_list`: when a new peer counts as live.
 //! - `rows`: the count of each replica in each row.
 //! - `log`: the version log of each replica.
 //! - `push`: when a changed row is sent.
@@ -25,6 +26,7 @@ mod confirmations;
 pub(crate) mod g_counter;
 pub(crate) mod heartbeat;
 pub(crate) mod log;
+mod peer_list;
 pub(crate) mod push;
 mod repair;
 mod replication;

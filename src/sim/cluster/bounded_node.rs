@@ -211,7 +211,7 @@ impl BoundedNode {
             self.announce_sync_mode(newer);
         }
         limiter.set_replicas(view.replicas);
-        replication.set_frame_version(view.frame_version);
+        replication.set_frame_versions(&view);
         replication.handle_membership(&view.peers, now);
         self.escrow.handle_members(view.sights(), now.wall);
         (view, newer.is_some())

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
 use weir_core::decide::Limiter;
-use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
+use weir_core::gossip::codec::DeltaRow;
 use weir_core::gossip::{Replication, ReplicationConfig};
+use weir_core::membership::ClusterView;
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::{GossipSendThresholds, Now, Rule, SyncMode, UnixMillis};
 
@@ -118,7 +119,7 @@ impl Node {
     /// Lets requests wait up to `wait` for a lease. Assumes that all peers support leases.
     pub(crate) fn set_lease_wait(&mut self, wait: Duration) {
         if !wait.is_zero() {
-            self.replication.set_frame_version(FRAME_VERSION_NEWEST);
+            self.replication.set_frame_versions(&ClusterView::default());
         }
         self.replication.set_confirmation_patience(wait);
     }

@@ -197,7 +197,11 @@ impl World {
                 self.transmit(node, to, &transmit.payload);
             }
         }
-        let wake = self.nodes[node].replication.poll_timeout();
+        let replication = &mut self.nodes[node].replication;
+        if replication.replicas() > 1 && replication.is_caught_up() {
+            replication.set_ready();
+        }
+        let wake = replication.poll_timeout();
         let bounded = self.nodes[node].bounded.as_ref();
         let escrow = bounded.and_then(|state| state.escrow.poll_timeout());
         let escrow = escrow.and_then(|at| self.nodes[node].virtual_time_of_wall(at, self.now));

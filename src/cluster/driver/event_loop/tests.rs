@@ -98,7 +98,6 @@ impl Harness {
                 mpsc::channel(1).0,
             ),
             replication,
-            peers: PeerList::default(),
             receiver: Receiver::new(Arc::clone(&transport), &replica("a")),
             sender: Sender::new(Arc::clone(&transport)),
             transport,

@@ -299,7 +299,7 @@ impl NodeTask {
         let seen = read_members(&*self.chitchat.lock().await, &mut self.peer_records);
         let now = self.now();
         let view = self.member_table.build_cluster_view(seen, now.monotonic);
-        self.replication.set_frame_version(view.frame_version);
+        self.replication.set_frame_versions(&view);
         self.replication.handle_membership(&view.peers, now);
         self.peer_count
             .send_if_modified(|known| std::mem::replace(known, view.peers.len()) != view.peers.len());

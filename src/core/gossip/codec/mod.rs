@@ -249,14 +249,3 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, FrameError> {
         _ => Err(FrameError::Version(version)),
     }
 }
-
-/// Returns the sender of a valid frame of any version.
-#[doc(hidden)]
-#[must_use]
-pub fn decode_sender(bytes: &[u8]) -> Option<ReplicaId> {
-    decode(bytes)
-        .map(|frame| frame.sender)
-        .or_else(|_| decode_leases(bytes).map(|frame| frame.sender))
-        .or_else(|_| decode_confirmations(bytes).map(|frame| frame.sender))
-        .ok()
-}

@@ -30,6 +30,7 @@ use super::config::ReplicationConfig;
 use super::confirmations::UnloggedPeerCounts;
 use super::log::replica_logs::ReplicaLogs;
 use super::log::version_log::OriginIndex;
+use super::peer_list::PeerList;
 use super::push::load::PushLoad;
 use super::push::unsent::PushQueue;
 use super::repair::catch_up::CatchUp;
@@ -57,6 +58,7 @@ pub struct Replication {
     config: ReplicationConfig,
     /// The counter table that request threads update.
     counters: Arc<Counters>,
+    peer_list: PeerList,
     /// The known replicas.
     origins: Origins,
     /// The count of each replica in each row.
@@ -94,6 +96,8 @@ pub struct Replication {
     has_unfinished_push: bool,
     next_rescan_slice_at: Duration,
     next_sweep_at: Option<Duration>,
+    /// Whether the node takes requests.
+    is_ready: bool,
     is_leaving: bool,
     stats: ReplicationStats,
 }
@@ -104,6 +108,7 @@ impl Replication {
     #[must_use]
     pub fn new(me: ReplicaId, counters: Arc<Counters>, config: ReplicationConfig, seed: u64) -> Self {
         Self {
+            peer_list: PeerList::default(),
             rows: RowStore::default(),
             logs: ReplicaLogs::new(),
             push_queue: PushQueue::new(&config),
@@ -127,6 +132,7 @@ impl Replication {
             has_unfinished_push: false,
             next_rescan_slice_at: Duration::ZERO,
             next_sweep_at: None,
+            is_ready: false,
             is_leaving: false,
             stats: ReplicationStats::default(),
             origins: Origins::new(me, &config),
@@ -140,8 +146,17 @@ impl Replication {
     /// Sets the other live replicas after a membership change. The rows of replicas that disappear remain until their windows
     /// end.
     pub fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Now) {
+        // Without its peers, a starting node would take itself for caught up.
+        let awaits_after = self.is_ready.then(|| self.me().generation);
+        self.peer_list.set_live(live, awaits_after, now.monotonic);
+        self.apply_peer_list(now);
+    }
+
+    fn apply_peer_list(&mut self, now: Now) {
         let replicas = self.replicas();
-        let diff = self.origins.handle_membership(live, now.monotonic);
+        let diff = self
+            .origins
+            .handle_membership(&self.peer_list.added(), now.monotonic);
         for gone in diff.left {
             self.handle_replica_death(gone);
             self.schedule_abandoned_hold_scan(now);
@@ -203,6 +218,9 @@ impl Replication {
     ) -> Result<Option<OriginIndex>, FrameError> {
         if sender == self.me() {
             return Err(FrameError::Bounds("sent by ourselves"));
+        }
+        if self.peer_list.handle_frame(sender) {
+            self.apply_peer_list(now);
         }
         // A frame that has waited in the socket would make the sender's clock seem slow.
         let sent_at = (!self.leases.has_socket_backlog(now)).then_some(sent_at);
@@ -267,6 +285,9 @@ impl Replication {
     /// Runs the timers. Call it when the time from [`Replication::poll_timeout`] has passed.
     pub fn handle_timeout(&mut self, now: Now) {
         self.has_unfinished_work = false;
+        if self.peer_list.add_overdue(now.monotonic) {
+            self.apply_peer_list(now);
+        }
         self.continue_rescan(now);
         self.process_changed_rows(now);
         self.request_tokens_and_leases(now);
@@ -365,6 +386,12 @@ impl Replication {
     }
 
     // Settings.
+
+    /// Records that the node takes requests. From then on, a younger peer counts as live only from its first frame.
+    #[doc(hidden)]
+    pub fn set_ready(&mut self) {
+        self.is_ready = true;
+    }
 
     /// Sets the version of outgoing frames, which should be the newest that every live peer supports. It is clamped to the
     /// versions that this node supports.

@@ -1,4 +1,4 @@
-//! Decides when replication learns of a new peer. Does no I/O.
+//! Decides when replication learns of a new peer.
 //!
 //! Membership can show a newcomer as live a round or two before the newcomer sees this node. Until then it ignores this node's
 //! recalls, and requests would wait for it. A ready node therefore adds a younger peer with that peer's first frame.
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use weir_core::replica::{Generation, ReplicaId};
+use crate::replica::{Generation, ReplicaId};
 
 /// After this time, a silent newcomer is added too, so that it is probed and reported.
 const FIRST_FRAME_WAIT: Duration = Duration::from_millis(500);
@@ -42,8 +42,8 @@ impl PeerList {
     }
 
     /// Handles a frame from `sender`. Returns whether that has added a peer.
-    pub(crate) fn handle_frame(&mut self, sender: impl FnOnce() -> Option<ReplicaId>) -> bool {
-        !self.awaited.is_empty() && sender().is_some_and(|sender| self.awaited.remove(&sender).is_some())
+    pub(crate) fn handle_frame(&mut self, sender: &ReplicaId) -> bool {
+        self.awaited.remove(sender).is_some()
     }
 
     /// Adds the peers whose wait is over. Returns whether there were any.
@@ -75,8 +75,8 @@ mod tests {
         let (mut list, live, own) = (PeerList::default(), [1, 3, 4].map(peer), Some(Generation(2)));
         list.set_live(&live, own, Duration::ZERO);
         assert_eq!(list.added(), live[..1]);
-        assert!(!list.handle_frame(|| Some(peer(1).0)));
-        assert!(list.handle_frame(|| Some(peer(3).0)));
+        assert!(!list.handle_frame(&peer(1).0));
+        assert!(list.handle_frame(&peer(3).0));
         // Another view neither ends nor extends the wait.
         list.set_live(&live, own, FIRST_FRAME_WAIT / 2);
         assert!(!list.add_overdue(FIRST_FRAME_WAIT / 2));
