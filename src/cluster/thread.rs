@@ -18,6 +18,7 @@ use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
+use weir_core::readiness::Readiness;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::wall_clock;
@@ -35,7 +36,6 @@ use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
 use crate::driver::clients::{ClientSyncDriver, PeerQuery, QUEUED_QUERIES_MAX};
 use crate::driver::event_loop::{Driver, DriverCommand};
-use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
 use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
@@ -255,8 +255,8 @@ impl GossipThread {
         let shares = Arc::new(ShareTable::new(me.clone()));
         let replication = self.restore_replication(&limiter, &shares);
         // All waits for peers begin here. The roster measures its own from the generation, which is in microseconds.
-        self.roster.listen += wall_clock().since(UnixMillis(me.generation.0 / 1_000));
         let clock = Clock::start();
+        self.roster.listen += wall_clock().since(UnixMillis(me.generation.0 / 1_000));
         let advertise = self.membership.advertise;
         let bound = socket.address;
         let cluster_id = self.membership.cluster_id.clone();
@@ -317,7 +317,8 @@ impl GossipThread {
             commands: channels.driver_commands,
             flusher: channels.signals.flusher,
             clock,
-            readiness: Readiness::new(channels.signals.ready, false, self.join_grace),
+            readiness: Readiness::new(self.join_grace),
+            ready: channels.signals.ready,
             status: channels.status,
             lease_health: channels.lease_health,
             awaited_addresses: channels.awaited_addresses,

@@ -10,6 +10,7 @@
 //! - [`bounded`]: the roster, shares and token transfers of bounded mode.
 //! - [`clients`]: runtime limits, bans and names of single clients.
 //! - [`membership`]: node liveness and cluster-wide state, such as the sync mode and runtime limit changes.
+//! - [`readiness`]: when a starting node has what its peers know.
 //! - `slicing`: the bound on the work that the gossip thread does at once.
 //! - [`readings`], [`number`]: counts for the admin API, and numbers as header values.
 //!
@@ -26,6 +27,7 @@ pub mod gossip;
 pub mod lease;
 pub mod membership;
 pub mod number;
+pub mod readiness;
 pub mod readings;
 mod slicing;
 pub mod table;

@@ -89,6 +89,10 @@ impl EscrowDriver {
         self.escrow.handle_listed_nodes(nodes);
     }
 
+    pub(crate) fn extend_listening(&mut self, by: Duration) {
+        self.escrow.extend_listening(by);
+    }
+
     pub(crate) fn handle_cluster_view(&mut self, view: &ClusterView, now: Now) {
         self.escrow.handle_members(view.sights(), now.wall);
     }

@@ -18,6 +18,7 @@ use weir_core::gossip::Replication;
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::ClusterView;
+use weir_core::readiness::Readiness;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
@@ -25,7 +26,6 @@ use weir_telemetry::log::{debug, warn};
 
 use super::bounded::EscrowDriver;
 use super::clients::{ClientSyncDriver, PeerQuery, SurveyReplies};
-use super::readiness::Readiness;
 use crate::clock::{self, Clock};
 use crate::discovery::status::DiscoveryStatus;
 use crate::flusher::Flusher;
@@ -96,6 +96,7 @@ pub(crate) struct Driver {
     pub(crate) pending_flush_ticket: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) readiness: Readiness,
+    pub(crate) ready: watch::Sender<bool>,
     pub(crate) status: Arc<ArcSwap<ClusterStatus>>,
     pub(crate) lease_health: Arc<ArcSwap<LeaseHealth>>,
     pub(crate) awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
@@ -121,7 +122,8 @@ impl Driver {
     async fn wait_for_event(&mut self) {
         let core = self.replication.poll_timeout();
         let escrow = self.escrow.poll_timeout().map(|at| self.clock.to_monotonic(at));
-        let deadline = escrow.map_or(core, |at| at.min(core));
+        let others = escrow.into_iter().chain(self.readiness.poll_timeout());
+        let deadline = others.fold(core, Duration::min);
         tokio::select! {
             // `biased` avoids the cost of choosing a random branch. The order does not matter, because every wakeup runs the
             // same iteration, which checks all event sources.
@@ -154,10 +156,10 @@ impl Driver {
             let view = Arc::clone(&self.view.borrow_and_update());
             self.replication.set_frame_versions(&view);
             self.receiver.set_has_legacy_peers(view.has_unnumbered);
-            let now = self.clock.now();
+            let now = self.now_for_escrow();
             self.replication.handle_membership(&view.peers, now);
             self.escrow.handle_cluster_view(&view, now);
-            self.readiness.set_has_peers(!view.peers.is_empty());
+            self.readiness.handle_cluster_view(&view, now);
             self.client_sync_driver.handle_cluster_view(view, now);
             if !self.readiness.is_ready() {
                 // The status of a node that becomes ready must list the peers that it has caught up with.
@@ -171,7 +173,8 @@ impl Driver {
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
         notices.into_iter().for_each(clock::log_time_notice);
         // Update the shares before handling requests that need tokens: a window may just have started.
-        self.escrow.poll(&mut self.replication, self.clock.now());
+        let now = self.now_for_escrow();
+        self.escrow.poll(&mut self.replication, now);
         if let Some(ticket) = self.flusher.take_flush_ticket() {
             self.replication.handle_local_change(self.clock.now());
             self.pending_flush_ticket = Some(ticket);
@@ -201,13 +204,21 @@ impl Driver {
         more_received || more_to_send || more_records || self.replication.poll_timeout() <= now.monotonic
     }
 
+    /// Returns the time, after it has told the escrow of any stall. The escrow measures its wait for peers by the wall clock.
+    fn now_for_escrow(&mut self) -> Now {
+        let now = self.clock.now();
+        self.escrow
+            .extend_listening(self.readiness.take_stalled_time(now));
+        now
+    }
+
     /// Passes the discovery results to readiness and the escrow, which decide whether to wait for peers.
     pub(crate) fn apply_discovery_status(&mut self) {
         let discovery = Arc::clone(&self.discovery.borrow_and_update());
         self.readiness
             .set_alone(discovery.dns_lists_only_self && !self.starts_in_bounded_mode);
         self.readiness
-            .set_missing_from_dns(discovery.dns_omits_self, self.clock.monotonic());
+            .set_missing_from_dns(discovery.dns_omits_self, self.clock.now());
         self.escrow.handle_dns_node_count(discovery.dns_node_count);
         self.escrow.handle_listed_nodes(discovery.listed_nodes.clone());
     }
@@ -285,16 +296,7 @@ impl Driver {
             self.awaited_addresses
                 .store(Arc::new(self.escrow.awaited_addresses()));
         }
-        let replication = &self.replication;
-        let became_ready = self.readiness.update(now.monotonic, || {
-            replication.is_caught_up() && self.client_sync_driver.client_sync.is_caught_up(now)
-        });
-        if became_ready && replication.misses_counts() {
-            warn!("initial counter sync incomplete; serving with some counts missing");
-        }
-        if became_ready {
-            self.replication.set_ready();
-        }
+        self.update_readiness(now);
         if self.leave_reply.is_some()
             && self.replication.is_acknowledged()
             && self.escrow.can_exit()
@@ -304,6 +306,20 @@ impl Driver {
             // The caller may have stopped waiting.
             let _ = acknowledged.send(());
         }
+    }
+
+    fn update_readiness(&mut self, now: Now) {
+        let clients = &self.client_sync_driver.client_sync;
+        let Some(missing) = self.readiness.update(&mut self.replication, clients, now) else {
+            return;
+        };
+        let expects_peers =
+            !self.discovery.borrow().dns_lists_only_self || !self.view.borrow().peers.is_empty();
+        if !missing.is_empty() && expects_peers {
+            let missing = Vec::from_iter(missing.iter().map(ToString::to_string)).join(", ");
+            warn!(%missing, "initial counter sync incomplete; serving without some data of the peers");
+        }
+        self.ready.send_replace(true);
     }
 
     fn current_status(&self, now: Now) -> ClusterStatus {

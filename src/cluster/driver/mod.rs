@@ -4,11 +4,9 @@
 //! - `clients`: replication of client records, and surveys.
 //! - `recent_questions`: recognizes a survey that a peer repeats.
 //! - `bounded`, `bounded_log`: bounded mode, and its log lines.
-//! - `readiness`: decides when a starting node may take traffic.
 
 pub(crate) mod bounded;
 mod bounded_log;
 pub(crate) mod clients;
 pub(crate) mod event_loop;
-pub(crate) mod readiness;
 mod recent_questions;

@@ -48,6 +48,7 @@ pub(crate) use self::rule_settings::ClientRules;
 pub use self::rule_settings::{family_id, tier_id};
 pub(crate) use self::store::ClientStore;
 pub use self::store::OVERRIDES_MAX;
+pub(crate) use self::sync::RECORDS_STALL_TIMEOUT;
 pub use self::sync::{ClientSync, SurveyMessage, SyncContext, SyncPeer};
 pub use self::usage_recording::MeterTierAndLimit;
 pub use weir_rules::{PropertiesByRule, RuleProperties, has_non_client_key, parent_rule_name};

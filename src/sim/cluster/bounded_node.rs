@@ -11,7 +11,7 @@ use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
 use weir_core::membership::{
-    Attributes, ClusterView, MemberReport, MemberTable, ModeAnnouncement, ModeVersion, Presence,
+    Attributes, ClusterView, LimitChanges, MemberReport, MemberTable, ModeAnnouncement, ModeVersion, Presence,
 };
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, SyncMode};
@@ -80,6 +80,7 @@ impl BoundedNode {
         let mode = ModeVersion::configured(mode);
         let announced = ModeAnnouncement::of(mode);
         let attributes = Attributes {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             mode: Some(announced),
             frame_version: Some(FRAME_VERSION_NEWEST),
             ..Attributes::default()
@@ -178,6 +179,18 @@ impl BoundedNode {
         self.announce_sync_mode(self.announced_mode.adopt(next, limiter, || now.wall));
     }
 
+    /// Merges `changes` into the runtime limits of this node, and applies and republishes them. Returns whether any was new.
+    pub(crate) fn merge_limits(&mut self, changes: &LimitChanges, limiter: &Limiter, now: Now) -> bool {
+        let known = self.members[&self.local_id].attributes.limits.as_deref();
+        let mut known = known.cloned().unwrap_or_default();
+        let has_changed = known.merge(changes, now.wall);
+        if has_changed {
+            limiter.amend(known.amendments(now.wall));
+            self.update_local_attributes(|local| local.limits = Some(Arc::new(known)));
+        }
+        has_changed
+    }
+
     fn announce_sync_mode(&mut self, announced: ModeAnnouncement) {
         self.announced_mode = announced;
         self.sync_mode = announced.set;
@@ -190,7 +203,7 @@ impl BoundedNode {
         }
     }
 
-    /// Applies the current membership to the node. Returns the view, and whether the node adopted a new mode.
+    /// Applies the current membership to the node. Returns the view, and whether the node adopted a new mode or new limits.
     pub(crate) fn update_cluster_view(
         &mut self,
         limiter: &Limiter,
@@ -210,11 +223,15 @@ impl BoundedNode {
         if let Some(newer) = newer {
             self.announce_sync_mode(newer);
         }
+        let mut has_update = newer.is_some();
+        for changes in view.limits_of_others().flatten() {
+            has_update |= self.merge_limits(changes, limiter, now);
+        }
         limiter.set_replicas(view.replicas);
         replication.set_frame_versions(&view);
         replication.handle_membership(&view.peers, now);
         self.escrow.handle_members(view.sights(), now.wall);
-        (view, newer.is_some())
+        (view, has_update)
     }
 
     /// Runs the escrow's part of one iteration of the gossip thread.
@@ -273,6 +290,15 @@ impl BoundedNode {
 /// Merges the newer values of `received` into `known`. Returns whether there were any.
 fn merge_attributes(known: &mut Attributes, received: &Attributes) -> bool {
     let mut is_new = false;
+    if known.version.is_empty() && !received.version.is_empty() {
+        known.clone_from(received);
+        return true;
+    }
+    // No scenario changes limits twice.
+    if known.limits.is_none() && received.limits.is_some() {
+        known.limits.clone_from(&received.limits);
+        is_new = true;
+    }
     let is_newer = |mode: ModeAnnouncement| known.mode.is_none_or(|known| mode.set.supersedes(known.set));
     if received.mode.is_some_and(is_newer) {
         known.mode = received.mode;

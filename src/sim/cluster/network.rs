@@ -6,6 +6,9 @@ use std::time::Duration;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
+/// The bytes that encryption adds to a datagram.
+pub(crate) const ENCRYPTION_BYTES: usize = 45;
+
 /// The behavior of one direction of the link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LinkConfig {
@@ -54,7 +57,7 @@ pub struct TrafficStats {
 #[derive(Clone, Debug)]
 pub struct Network {
     link: LinkConfig,
-    mtu: usize,
+    pub(crate) mtu: usize,
     partition_count_by_link: BTreeMap<(usize, usize), u32>,
     last_arrival_by_link: BTreeMap<(usize, usize), Duration>,
     extra_delay_by_link: BTreeMap<(usize, usize), Duration>,

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
+use weir_core::clients::ClientSync;
 use weir_core::decide::Limiter;
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::membership::ClusterView;
+use weir_core::readiness::{PeerData, Readiness};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::{GossipSendThresholds, Now, Rule, SyncMode, UnixMillis};
 
@@ -17,6 +19,9 @@ use super::cpu::Cpu;
 
 /// The default start time of simulations: a Monday at noon, so that no calendar window ends by accident.
 pub(crate) const DEFAULT_WALL_CLOCK_ORIGIN: UnixMillis = UnixMillis(1_767_614_400_000);
+
+/// The default of `cluster.join_grace`.
+pub(crate) const JOIN_GRACE: Duration = Duration::from_secs(3);
 
 /// The skew and drift of a node's wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,8 +89,12 @@ pub(crate) struct NodeConfig {
 pub(crate) struct Node {
     pub(crate) replica: ReplicaId,
     pub(crate) host: Host,
-    pub(crate) limiter: Limiter,
+    pub(crate) limiter: Arc<Limiter>,
     pub(crate) replication: Replication,
+    pub(crate) client_sync: ClientSync,
+    pub(crate) readiness: Readiness,
+    /// The data that the node gave up on when it became ready.
+    pub(crate) missing_data: Vec<PeerData>,
     pub(crate) is_alive: bool,
     /// The virtual time at which the node's pause ends.
     pub(crate) paused_until: Duration,
@@ -148,7 +157,7 @@ impl Node {
             generation: Generation(generation),
         };
         let (rules, mode) = (config.rules.clone(), config.mode);
-        let limiter = Limiter::new(rules, mode, config.send_thresholds, config.max_keys);
+        let limiter = Arc::new(Limiter::new(rules, mode, config.send_thresholds, config.max_keys));
         let counters = Arc::clone(limiter.counters());
         let mut replication = Replication::new(replica.clone(), counters, config.replication.clone(), seed);
         let bounded = config.roster.clone().map(|roster| {
@@ -157,6 +166,9 @@ impl Node {
             BoundedNode::start(me, address, roster, mode, &mut replication, grace)
         });
         Self {
+            client_sync: ClientSync::new(&replica, Arc::clone(&limiter), config.replication.frame_bytes_max),
+            readiness: Readiness::new(JOIN_GRACE),
+            missing_data: Vec::new(),
             bounded,
             replica,
             host,

@@ -15,6 +15,7 @@ mod repairs;
 mod schedules;
 mod sharing;
 mod sliding;
+mod starts;
 mod time;
 
 /// Returns the number of seeds to run. This is `all` if `WEIR_ALL_SEEDS` is set, as in `.ci/run`, and a tenth of `all`

@@ -24,6 +24,8 @@ pub(crate) struct Deployment {
     pub(crate) drops_stopped_nodes: bool,
     /// Whether settings differ between processes, paused nodes seem dead, and a peer can be live before its state arrives.
     pub(crate) is_irregular: bool,
+    /// Whether nodes replicate the records of single clients.
+    pub(crate) has_client_records: bool,
     /// The nodes that restart after they have stopped, each with the delay.
     pub(crate) planned_restarts: BTreeMap<usize, (Duration, RestartChange)>,
 }

@@ -17,6 +17,12 @@ pub(crate) enum Event {
         from: usize,
         frame: Vec<u8>,
     },
+    /// A message of the replication of client records.
+    DeliverRecords {
+        to: usize,
+        from: usize,
+        message: Vec<u8>,
+    },
     WakeNode {
         node: usize,
     },
@@ -88,6 +94,7 @@ impl Event {
     pub(super) fn node_required_to_run(&self) -> Option<usize> {
         match self {
             Self::DeliverFrame { to: node, .. }
+            | Self::DeliverRecords { to: node, .. }
             | Self::MemberUpdate { to: node, .. }
             | Self::WakeNode { node }
             | Self::Request { node, .. }

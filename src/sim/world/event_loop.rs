@@ -8,6 +8,7 @@ use super::event::Event;
 use crate::checks::eviction::{CounterTableChecker, TouchedRow};
 use crate::checks::oracle::Violation;
 use crate::checks::trace::describe_frame;
+use crate::cluster::network::ENCRYPTION_BYTES;
 use crate::cluster::node::node_index_of;
 use crate::world::state::World;
 
@@ -20,15 +21,21 @@ impl World {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn run_until(&mut self, until: Duration) -> Result<(), Violation> {
-        while self.events.peek().is_some_and(|Reverse((at, ..))| *at <= until)
-            && let Some(Reverse((at, _, event))) = self.events.pop()
-        {
-            self.now = self.now.max(at);
-            self.dispatch_event(event)?;
-            self.poll_woken_waiters()?;
-        }
-        self.now = self.now.max(until);
+        while self.step(until)? {}
         Ok(())
+    }
+
+    /// Handles the next event. If there is none up to `until`, advances to that time and returns false.
+    pub(crate) fn step(&mut self, until: Duration) -> Result<bool, Violation> {
+        let is_due = self.events.peek().is_some_and(|Reverse((at, ..))| *at <= until);
+        let Some(Reverse((at, _, event))) = is_due.then(|| self.events.pop()).flatten() else {
+            self.now = self.now.max(until);
+            return Ok(false);
+        };
+        self.now = self.now.max(at);
+        self.dispatch_event(event)?;
+        self.poll_woken_waiters()?;
+        Ok(true)
     }
 
     /// Defers `event` if its node is paused. Returns the event if it can be handled now.
@@ -80,6 +87,7 @@ impl World {
                     self.gossip_and_check_rows(to, &touched)?;
                 }
             }
+            Event::DeliverRecords { to, from, message } => self.receive_client_records(to, from, &message),
             Event::WakeNode { node } => {
                 // A superseded wake-up must not clear the scheduled one, or each would keep scheduling a duplicate.
                 self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
@@ -152,8 +160,7 @@ impl World {
     pub(super) fn transmit(&mut self, from: usize, to: usize, frame: &[u8]) {
         #[cfg(test)]
         crate::digest::record_event((self.now, from, to, frame));
-        // Encryption adds 45 bytes.
-        let bytes = frame.len() + 45;
+        let bytes = frame.len() + ENCRYPTION_BYTES;
         for at in self.network.send(from, to, bytes, self.now, &mut self.rng) {
             let frame = frame.to_vec();
             self.schedule(at, Event::DeliverFrame { to, from, frame });
@@ -197,11 +204,10 @@ impl World {
                 self.transmit(node, to, &transmit.payload);
             }
         }
-        let replication = &mut self.nodes[node].replication;
-        if replication.replicas() > 1 && replication.is_caught_up() {
-            replication.set_ready();
-        }
-        let wake = replication.poll_timeout();
+        self.send_client_records(node);
+        self.update_readiness(node);
+        let wake = self.nodes[node].replication.poll_timeout();
+        let wake = wake.min(self.nodes[node].readiness.poll_timeout().unwrap_or(wake));
         let bounded = self.nodes[node].bounded.as_ref();
         let escrow = bounded.and_then(|state| state.escrow.poll_timeout());
         let escrow = escrow.and_then(|at| self.nodes[node].virtual_time_of_wall(at, self.now));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::Rng;
+use weir_core::membership::Attributes;
 
 use super::event::Event;
 use super::sabotage::corrupt_state;
@@ -15,6 +16,8 @@ use crate::cluster::bounded_node::{LeaveStage, MemberUpdates};
 
 /// The number of nodes that one round sends to.
 const GOSSIP_FANOUT: usize = 2;
+/// The approximate size of the membership state of one node.
+const MEMBER_STATE_BYTES: usize = 300;
 /// The time from a node's announcement that it has left until it stops.
 const LEAVE_LINGER: Duration = Duration::from_millis(100);
 
@@ -84,11 +87,20 @@ impl World {
         if self.network.is_cut(from, to) || self.rng.random_bool(self.network.loss()) {
             return;
         }
+        if self.is_too_large(updates) {
+            self.network.traffic.oversized += 1;
+            return;
+        }
         self.mailbox.last_id += 1;
         let message_id = self.mailbox.last_id;
         self.mailbox.messages.insert(message_id, Arc::clone(updates));
         let delay = delay.mul_f64(self.rng.random()) + self.network.extra_delay(from, to);
         self.schedule_in(delay, Event::MemberUpdate { to, message_id });
+    }
+
+    /// Returns whether the network drops a message with `updates`. A long message is sent in full datagrams.
+    fn is_too_large(&self, updates: &MemberUpdates) -> bool {
+        (updates.len() * MEMBER_STATE_BYTES).min(self.config.mtu) > self.network.mtu
     }
 
     pub(crate) fn receive_updates(&mut self, to: usize, message_id: u64) {
@@ -113,7 +125,7 @@ impl World {
     }
 
     /// Sets the peers that the failure detector of `node` considers alive. Their current states arrive with that, unless the
-    /// deployment is irregular.
+    /// deployment is irregular or the states are too large.
     pub(crate) fn set_live_peers(&mut self, node: usize, live: &[usize]) {
         let Some(retention) = self.config.bounded.as_ref().map(|bounded| bounded.retention) else {
             return;
@@ -124,6 +136,11 @@ impl World {
         let mut updates: MemberUpdates = updates.collect();
         if let Some(sabotage) = sabotage {
             updates.iter_mut().for_each(|(_, it)| corrupt_state(it, sabotage));
+        }
+        if self.is_too_large(&updates) {
+            updates
+                .iter_mut()
+                .for_each(|(_, it)| it.attributes = Attributes::default());
         }
         if let Some(state) = &mut self.nodes[node].bounded {
             let ids = updates.iter().map(|(replica, _)| replica.clone()).collect();
@@ -137,23 +154,26 @@ impl World {
     /// Applies the current membership state to the limiter, replication and escrow of `node`.
     pub(crate) fn update_membership_view(&mut self, node: usize) {
         self.update_listing(node);
+        self.extend_listening(node);
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {
             return;
         };
         state.is_view_update_scheduled = false;
-        let (_, has_update) = state.update_cluster_view(&at.limiter, &mut at.replication, now);
+        let (view, has_update) = state.update_cluster_view(&at.limiter, &mut at.replication, now);
         if has_update {
             at.replication.handle_local_change(now);
             self.broadcast_member_state(node);
             // The node's own changed state appears in the next view.
             self.schedule_in(Duration::from_millis(1), Event::UpdateMembershipView { node });
         }
+        self.handle_cluster_view(node, &view);
     }
 
     /// Runs the escrow's part of one iteration of the gossip thread.
     pub(crate) fn poll_escrow(&mut self, node: usize) {
+        self.extend_listening(node);
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         let Some(state) = at.bounded.as_mut().filter(|_| at.is_alive) else {

@@ -3,6 +3,7 @@
 //! - `config`, `event`, `state`: the settings, the events, and `World` itself.
 //! - `event_loop`, `turns`: process events, also under the CPU model.
 //! - `admission`, `exchanges`: requests before and after their admission.
+//! - `start`: readiness, and client records.
 //! - `faults`: fault injection.
 //! - `membership`, `operator`, `sabotage`: membership gossip, operator actions and deliberate defects in bounded mode.
 //! - `deployment`: listed nodes, differing settings and restarts in bounded mode.
@@ -20,6 +21,7 @@ pub(crate) mod membership;
 mod operator;
 mod repair_checks;
 pub(crate) mod sabotage;
+mod start;
 pub(crate) mod state;
 pub(crate) mod token_checks;
 pub(crate) mod turns;

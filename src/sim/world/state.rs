@@ -8,6 +8,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::{Charge, Decision, Outcome};
 use weir_core::gossip::Replication;
+use weir_core::membership::ClusterView;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 use super::config::WorldConfig;
@@ -362,6 +363,11 @@ impl World {
         let at = &mut self.nodes[node];
         at.replication.handle_membership(&live, now);
         at.limiter.set_replicas(at.replication.replicas());
+        let view = ClusterView {
+            peers: live,
+            ..ClusterView::default()
+        };
+        self.handle_cluster_view(node, &view);
         self.flush(node);
     }
 

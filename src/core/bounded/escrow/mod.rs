@@ -171,6 +171,12 @@ impl Escrow {
         }
     }
 
+    /// Prolongs [`RosterConfig::listen`] by a stall of the starting node, in which no peer could reach it.
+    #[doc(hidden)]
+    pub fn extend_listening(&mut self, by: Duration) {
+        self.roster.extend_listening(by);
+    }
+
     /// Updates the members. `members` has every replica that membership knows, including this one.
     pub fn handle_members(&mut self, members: Vec<MemberInfo>, now: UnixMillis) {
         self.latest_time = now.max(self.latest_time);

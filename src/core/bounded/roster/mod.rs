@@ -148,6 +148,11 @@ impl Roster {
         &self.local_record
     }
 
+    /// Prolongs the wait of a replica without known peers.
+    pub(in crate::bounded) fn extend_listening(&mut self, by: Duration) {
+        self.config.listen = self.config.listen.saturating_add(by);
+    }
+
     /// Adds `peer`, which membership has discovered, unless it is already known.
     pub fn handle_peer(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if !self.is_known(peer) {

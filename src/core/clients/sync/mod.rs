@@ -29,14 +29,14 @@ const UNACKED_BATCHES_MAX: usize = 16;
 const READS_PER_POLL_MAX: usize = 4 * UNACKED_BATCHES_MAX;
 /// The shortest retransmission timeout: above the round-trip time between regions.
 const RESEND_AFTER: Duration = Duration::from_millis(400);
-/// The longest retransmission timeout. It is below [`STALL_TIMEOUT`], so that a joining node does not stop waiting for records
+/// The longest retransmission timeout. It is below [`RECORDS_STALL_TIMEOUT`], so that a joining node does not stop waiting for records
 /// when one round of batches is lost.
 const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
 /// How long to delay sending new names in order to fill a datagram. Applies while fewer than [`UNACKED_BATCHES_MAX`] names are
 /// pending.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
 /// How long a joining node waits without receiving a record before it stops waiting for the initial sync.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const RECORDS_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between the sweeps of two shards.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -338,13 +338,24 @@ impl ClientSync {
         self.outbox.pop_front()
     }
 
-    /// Returns whether a joining node has the records of its cluster, or has waited long enough for them.
-    #[must_use]
-    pub fn is_caught_up(&self, now: Now) -> bool {
-        let is_synced = |source: &u64| self.synced_sources.contains(source);
-        self.is_synced_by_ready_peer
-            || self.source_peers.iter().all(is_synced)
-            || now.monotonic >= self.last_progress_at + STALL_TIMEOUT
+    /// Returns whether a joining node has the records of its cluster.
+    pub(crate) fn has_initial_records(&self) -> bool {
+        !self.source_peers.iter().any(|source| self.awaits_source(*source))
+    }
+
+    /// Returns whether a joining node waits for the records of `peer`.
+    pub(crate) fn awaits_records_from(&self, peer: &ReplicaId) -> bool {
+        let id = replica_hash(peer);
+        self.source_peers.contains(&id) && self.awaits_source(id)
+    }
+
+    fn awaits_source(&self, id: u64) -> bool {
+        !self.is_synced_by_ready_peer && !self.synced_sources.contains(&id)
+    }
+
+    /// Returns when the last batch arrived, or the sources changed.
+    pub(crate) fn last_progress_at(&self) -> Duration {
+        self.last_progress_at
     }
 
     /// Returns whether the followers have acknowledged every record.

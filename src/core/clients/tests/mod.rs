@@ -361,7 +361,7 @@ impl Network {
         assert!(
             self.nodes
                 .iter()
-                .all(|(_, sync)| sync.are_all_records_acked() && sync.is_caught_up(self.now))
+                .all(|(_, sync)| sync.are_all_records_acked() && sync.has_initial_records())
         );
     }
 
@@ -437,7 +437,7 @@ fn unencrypted_gossip_carries_limits_without_names() {
         .clients()
         .track_client(0, CLIENT_B, &Identity::Claim("name"), NOW);
     network.add_node();
-    assert!(!network.nodes[1].1.is_caught_up(network.now));
+    assert!(!network.nodes[1].1.has_initial_records());
     network.run_until_idle();
     assert_eq!(count_admitted(&network.nodes[1].0, 0, CLIENT_A, NOW), 5);
     assert!(

@@ -63,6 +63,15 @@ impl Replication {
         self.catch_up.has_timed_out()
     }
 
+    /// Returns whether any frame of `peer` has arrived.
+    pub(crate) fn has_frame_from(&self, peer: &ReplicaId) -> bool {
+        let origin = self
+            .origins
+            .index_of(peer)
+            .and_then(|index| self.origins.get(index));
+        origin.is_some_and(|origin| origin.last_frame_at().is_some())
+    }
+
     /// Returns whether every live peer has acknowledged all of this node's counts in a digest.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {

@@ -388,8 +388,7 @@ impl Replication {
     // Settings.
 
     /// Records that the node takes requests. From then on, a younger peer counts as live only from its first frame.
-    #[doc(hidden)]
-    pub fn set_ready(&mut self) {
+    pub(crate) fn set_ready(&mut self) {
         self.is_ready = true;
     }
 

@@ -10,6 +10,7 @@ use weir_rules::Now;
 use super::Replication;
 use crate::gossip::codec::{Delta, Digest};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::repair::catch_up::CatchUp;
 use crate::gossip::repair::digest;
 use crate::gossip::repair::flow_control::REPLY_FRAMES_MAX;
 use crate::gossip::rows::origin::{LOCAL, Origin};
@@ -49,6 +50,13 @@ impl Replication {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
             self.send_digest_pages(peer, &pages, now);
         }
+    }
+
+    /// Starts catching up from the beginning, with new digests.
+    pub(crate) fn restart_catch_up(&mut self, now: Now) {
+        self.catch_up = CatchUp::default();
+        self.catch_up
+            .handle_membership(self.origins.has_peers(), self.leases.running_time(now));
     }
 
     /// Ends catching up if nothing is missing.
