@@ -61,8 +61,8 @@ pub(crate) enum DriverCommand {
     /// Returns the rows of long windows for one batch of slots, starting at the given slot.
     SnapshotRows(u32, oneshot::Sender<SnapshotRows>),
     /// Flushes all counts and hands off all tokens. Replies once every live peer has acknowledged the counts and the successor
-    /// node has acknowledged the tokens.
-    Leave(oneshot::Sender<()>),
+    /// node has acknowledged the tokens. The reply is true if this node has counted hits, but has no peer to take them.
+    Leave(oneshot::Sender<bool>),
     /// Sends a question to all live peers. If the question is `None`, waits until this node has received the counts of those
     /// peers instead.
     StartSurvey(Option<Box<SurveyQuery>>, oneshot::Sender<SurveyReplies>),
@@ -101,7 +101,7 @@ pub(crate) struct Driver {
     pub(crate) lease_health: Arc<ArcSwap<LeaseHealth>>,
     pub(crate) awaited_addresses: Arc<ArcSwap<Vec<NodeId>>>,
     pub(crate) next_status_at: Duration,
-    pub(crate) leave_reply: Option<oneshot::Sender<()>>,
+    pub(crate) leave_reply: Option<oneshot::Sender<bool>>,
 }
 
 impl Driver {
@@ -303,8 +303,9 @@ impl Driver {
             && self.client_sync_driver.client_sync.are_all_records_acked()
             && let Some(acknowledged) = self.leave_reply.take()
         {
+            let has_counts = self.replication.stats().rows_released > 0;
             // The caller may have stopped waiting.
-            let _ = acknowledged.send(());
+            let _ = acknowledged.send(has_counts && self.view.borrow().peers.is_empty());
         }
     }
 

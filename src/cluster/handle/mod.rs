@@ -35,7 +35,7 @@ use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
 use crate::membership::observations::SharedObservations;
-use crate::membership::task::MembershipCommand;
+use crate::membership::task::{MembershipCommand, NEW_MEMBER_WAIT};
 use crate::transport::rejections::RejectedSenders;
 
 /// The maximum number of rows in one request for counts.
@@ -462,18 +462,23 @@ impl ClusterHandle {
     pub async fn leave(&self, deadline: Duration) -> Result<LeaveOutcome, ClusterError> {
         self.query_task(&self.membership_commands, MembershipCommand::MarkLeaving)
             .await?;
+        let clock = Clock::start();
+        // A node that has only just met its peers can hand off its counts as soon as one of them is live.
+        let mut view = self.view.clone();
+        let has_peer = view.wait_for(|view| !view.peers.is_empty() || !self.has_new_member());
+        let _ = tokio::time::timeout(NEW_MEMBER_WAIT.min(deadline / 2), has_peer).await;
         let (acknowledged, is_acknowledged) = oneshot::channel();
         self.send_to_driver(DriverCommand::Leave(acknowledged)).await?;
-        let clock = Clock::start();
-        let outcome = match tokio::time::timeout(deadline, is_acknowledged).await {
-            Ok(Ok(())) => LeaveOutcome::Acknowledged,
+        let remaining = deadline.saturating_sub(clock.monotonic());
+        let (outcome, may_have_unsent_counts) = match tokio::time::timeout(remaining, is_acknowledged).await {
+            Ok(Ok(is_alone_with_counts)) => (LeaveOutcome::Acknowledged, is_alone_with_counts),
             Ok(Err(_)) => return Err(self.stopped_error()),
-            Err(_) => LeaveOutcome::TimedOut,
+            Err(_) => (LeaveOutcome::TimedOut, true),
         };
         let status = self.status();
         let mut peers = status.peers.iter();
         let is_handed_over = peers.any(|peer| peer.live && peer.unacknowledged == 0);
-        if outcome == LeaveOutcome::TimedOut && !is_handed_over {
+        if may_have_unsent_counts && !is_handed_over {
             self.announce_unsent_counts().await?;
         }
         let remaining = deadline.saturating_sub(clock.monotonic());

@@ -1,10 +1,11 @@
 //! Reads the members and their attributes from chitchat's node states.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use chitchat::{Chitchat, ChitchatId, NodeState};
 use weir_core::UnixMillis;
-use weir_core::membership::{Attributes, MemberReport};
+use weir_core::membership::{Attributes, MemberReport, Presence};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::log::debug;
 
@@ -46,6 +47,22 @@ pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)>
         is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
     });
     histories.collect()
+}
+
+/// Returns the other nodes that have not left, live or not, each with its address and whether its state has arrived. Any of them
+/// may know of this node.
+pub(super) fn remaining_nodes(chitchat: &Chitchat) -> Vec<(SocketAddr, bool)> {
+    let me = chitchat.self_chitchat_id();
+    let own_address = chitchat
+        .node_state(me)
+        .map(|state| addresses::advertised(me, state));
+    let remaining = chitchat.node_states().iter().filter_map(|(id, state)| {
+        let address = addresses::advertised(id, state);
+        let is_this_node = id.node_id == me.node_id && Some(address) == own_address;
+        let has_left = attributes::from_key_values(|key| state.get(key)).presence == Presence::Left;
+        (!is_this_node && !has_left).then_some((address, state.max_version() > 0))
+    });
+    remaining.collect()
 }
 
 /// Returns the latest time that any known node has published under [`attributes::SUSPENSION_KEY`].

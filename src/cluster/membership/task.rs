@@ -28,7 +28,7 @@ use super::attributes::{self, ADDRESSES_KEY, HANDOFF_KEY, LIMIT_CHANGES_KEY, MOD
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
-use super::node_states::{histories, latest_suspension, live_values, read_members};
+use super::node_states::{histories, latest_suspension, live_values, read_members, remaining_nodes};
 use super::observations::{Observations, SharedObservations};
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
@@ -55,6 +55,8 @@ const VIEW_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const URGENT_FANOUT_MAX: usize = 32;
 /// The time between the handshakes of a departing node: several round trips on a local network.
 const DEPARTURE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest wait of a departing node for a new member that is not live yet. Two heartbeats take a few gossip rounds.
+pub(crate) const NEW_MEMBER_WAIT: Duration = Duration::from_secs(1);
 
 /// A command for the membership task.
 pub(crate) enum MembershipCommand {
@@ -263,6 +265,8 @@ impl Membership {
                 let leaving = attributes::encode_presence(Presence::Leaving);
                 self.publish_attribute(attributes::PRESENCE_KEY, leaving).await;
                 self.gossip_now();
+                // The caller waits for the members that the last handshake has revealed.
+                self.refresh_view().await;
                 let _ = reply.send(());
             }
             // Handled by the caller, since it ends the loop.
@@ -491,22 +495,24 @@ impl Membership {
         let left = attributes::encode_presence(Presence::Left);
         self.publish_attribute(attributes::PRESENCE_KEY, left).await;
         self.departure_receipts.start_recording();
-        let deadline = self.clock.monotonic().saturating_add(wait_max);
-        // Processes with the same node ID are no peers, but would later tell their peers that this one has crashed.
-        let view = Arc::clone(&self.channels.view.borrow());
-        let duplicates = view
-            .members
-            .iter()
-            .filter(|it| !it.is_self && it.replica.node == self.me);
-        if view.peers.is_empty() && duplicates.clone().next().is_some() {
-            duplicates.for_each(|member| self.start_handshake(member.address));
-            tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;
-        }
-        while !self.channels.view.borrow().peers.is_empty() {
+        let started_at = self.clock.monotonic();
+        loop {
+            let nodes = self.chitchat.with_chitchat(|it| remaining_nodes(it)).await;
+            if nodes.is_empty() {
+                break;
+            }
             self.gossip_now();
+            let view = Arc::clone(&self.channels.view.borrow());
+            if !view.members.iter().any(Member::is_staying_peer) {
+                // A node that is not live here may be new, or have this node's ID. It would later report a crash.
+                let addresses = nodes.iter().take(URGENT_FANOUT_MAX);
+                addresses.for_each(|(address, _)| self.start_handshake(*address));
+            }
             tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;
             self.refresh_view().await;
-            if self.is_departure_known() || self.clock.monotonic() >= deadline {
+            let has_unknown_node = nodes.iter().any(|(_, has_state)| !has_state);
+            let wait = self.receipt_wait(has_unknown_node).min(wait_max);
+            if self.is_departure_known() || self.clock.monotonic() - started_at >= wait {
                 break;
             }
         }
@@ -518,16 +524,32 @@ impl Membership {
         }
     }
 
-    /// Returns whether at least one remaining peer has received this node's final state. Also true if no peer remains.
+    /// Returns for how long a receipt is worth waiting for. A node that is dead or leaving sends none.
+    fn receipt_wait(&self, has_unknown_node: bool) -> Duration {
+        let (view, observations) = (self.channels.view.borrow(), self.channels.observations.load());
+        let is_new = |member: &Member| {
+            observations.new_replicas.contains(&member.replica)
+                && member.attributes.presence == Presence::Staying
+        };
+        if view.members.iter().any(Member::is_staying_peer) {
+            Duration::MAX
+        } else if has_unknown_node || view.members.iter().any(is_new) {
+            NEW_MEMBER_WAIT
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// Returns whether a node that stays has received this node's final state.
     fn is_departure_known(&self) -> bool {
         let view = self.channels.view.borrow();
-        // Behind NAT, a receipt can come from an address that no member advertises.
-        let stays = |address| {
-            let members = view.members.iter();
-            let mut members = members.filter(|member| member.address == address).peekable();
-            members.peek().is_none() || members.any(Member::is_staying_peer)
-        };
-        !view.members.iter().any(Member::is_staying_peer) || self.departure_receipts.has_receipt_from(stays)
+        self.departure_receipts.has_receipt_from(|address| {
+            let members = view.members.iter().filter(|member| member.address == address);
+            // Behind NAT, a receipt can come from an address that no member advertises.
+            members
+                .max_by_key(|member| (member.live, member.replica.generation))
+                .is_none_or(|member| !member.is_self && member.attributes.presence == Presence::Staying)
+        })
     }
 }
 

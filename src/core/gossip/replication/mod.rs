@@ -147,7 +147,7 @@ impl Replication {
     /// end.
     pub fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Now) {
         // Without its peers, a starting node would take itself for caught up.
-        let awaits_after = self.is_ready.then(|| self.me().generation);
+        let awaits_after = (self.is_ready && !self.is_leaving).then(|| self.me().generation);
         self.peer_list.set_live(live, awaits_after, now.monotonic);
         self.apply_peer_list(now);
     }
@@ -340,6 +340,10 @@ impl Replication {
     /// continue until the last slice.
     #[doc(hidden)]
     pub fn start_leaving(&mut self, now: Now) {
+        // A newcomer may be the only peer that can take the counts.
+        if self.peer_list.add_overdue(Duration::MAX) {
+            self.apply_peer_list(now);
+        }
         let (leases, known) = self.borrow_leases();
         leases.handle_local_leave(known, now);
         self.flush_token_transfers(now);
