@@ -1,7 +1,7 @@
 //! Chooses the address to advertise when a node listens on a wildcard address: that of the interface that routes to the peers.
 //!
 //! The choice at startup is a guess, because DNS records and routes can appear later. Discovery corrects it until a listed peer
-//! has answered (docs/internals/adr/0086).
+//! has answered, and again if the host loses that address (docs/internals/adr/0086).
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -96,7 +96,8 @@ impl Routes {
         self.to_answering(peers).contains(&ip)
     }
 
-    fn to_answering(&self, peers: &KnownPeers) -> Vec<IpAddr> {
+    /// Returns the addresses of the interfaces over which listed peers have answered.
+    pub(super) fn to_answering(&self, peers: &KnownPeers) -> Vec<IpAddr> {
         self.to_other_hosts(peers.listed.iter().filter(|peer| peers.senders.contains(peer)))
     }
 

@@ -75,9 +75,17 @@ impl ContactLog {
                 self.owners.insert(*address, Owner { replica, state: None });
             }
         }
-        self.owners.retain(|_, owner| {
+        let has_address = |member: &Member, address| {
+            member.address == address
+                || aliases
+                    .get(&member.replica)
+                    .is_some_and(|it| it.contains(&address))
+        };
+        self.owners.retain(|address, owner| {
             owner.state = match newest.get(&owner.replica.node) {
                 Some(member) if member.replica != owner.replica => return false,
+                // A member that has moved does not answer for the next node at its former address.
+                Some(member) if member.live && !has_address(member, *address) => return false,
                 Some(member) if member.live => None,
                 Some(member) if member.attributes.presence == Presence::Left => Some(FormerMember::Left),
                 None if owner.state == Some(FormerMember::Left) => return false,

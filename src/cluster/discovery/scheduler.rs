@@ -173,6 +173,11 @@ impl Scheduler {
         self.local_addresses.insert(canonical_address(address));
     }
 
+    /// Records that `address` no longer belongs to this node.
+    pub(super) fn remove_local_address(&mut self, address: SocketAddr) {
+        self.local_addresses.remove(&canonical_address(address));
+    }
+
     /// Queues the lookups and contacts that are due, for the caller to poll.
     pub(super) fn handle_timeout(&mut self, now: Duration, rng: &mut impl Rng) {
         for index in 0..self.sources.len() {

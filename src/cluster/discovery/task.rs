@@ -1,7 +1,7 @@
 //! The discovery loop: runs the lookups that the scheduler requests, and passes the addresses to chitchat.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,20 @@ use crate::membership::chitchat_transport::MessageSenders;
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 /// The time after the first membership message by which every path that works has delivered one.
 const ANSWER_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The interval for checking that the host still has a derived address. Until the node notices, its peers cannot reach it.
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What is known about the advertised address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AddressState {
+    /// The address is configured, and never changes.
+    Explicit,
+    /// No listed peer has answered over the address yet.
+    Guessed,
+    Confirmed,
+    /// The host has not had the confirmed address since this time.
+    Lost(Duration),
+}
 
 /// The task that resolves seeds and DNS names, and passes their addresses to chitchat.
 pub(crate) struct Discovery {
@@ -41,8 +55,7 @@ pub(crate) struct Discovery {
     /// The address that gossip listens on.
     bound: SocketAddr,
     advertised: SocketAddr,
-    /// Whether `advertised` is a guess that no listed peer has confirmed yet.
-    is_address_guessed: bool,
+    address_state: AddressState,
     first_message_at: Option<Duration>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
@@ -100,7 +113,10 @@ impl Discovery {
             senders,
             bound,
             advertised,
-            is_address_guessed: config.is_address_guessed,
+            address_state: match config.is_address_guessed {
+                true => AddressState::Guessed,
+                false => AddressState::Explicit,
+            },
             first_message_at: None,
             status,
         };
@@ -151,6 +167,7 @@ impl Discovery {
                     self.scheduler.handle_live_peers(live, clock.monotonic());
                 }
                 Ok(()) = senders.changed() => {}
+                () = address_loss(self.advertised), if self.address_state != AddressState::Explicit => {}
                 Some(seeds) = next_seeds(self.dynamic_seeds.as_mut()) => {
                     self.scheduler.handle_dynamic_seeds(&seeds, clock.monotonic());
                 }
@@ -236,34 +253,70 @@ impl Discovery {
             .handle_members(&view.members, &addresses::of_live_nodes(chitchat));
         self.contacts
             .handle_answers(&self.senders.borrow(), &(&listed - local));
-        let aliases = &listed & local;
-        if self.is_address_guessed {
-            self.correct_advertised_address(listed, now);
+        match self.address_state {
+            AddressState::Explicit => {}
+            AddressState::Guessed => self.correct_advertised_address(&listed, now),
+            _ if is_on_this_host(self.advertised) => self.address_state = AddressState::Confirmed,
+            AddressState::Confirmed => self.replace_lost_address(&listed, now, now),
+            AddressState::Lost(since) => self.replace_lost_address(&listed, since, now),
         }
+        let aliases = &listed & self.scheduler.local_addresses();
         addresses::publish(chitchat, self.advertised, aliases);
     }
 
-    fn correct_advertised_address(&mut self, listed: BTreeSet<SocketAddr>, now: Duration) {
+    fn correct_advertised_address(&mut self, listed: &BTreeSet<SocketAddr>, now: Duration) {
+        let (routes, peers) = (Routes::of_host(self.bound), self.known_peers(listed, now));
+        let ip = routes.correct(self.advertised.ip(), &peers);
+        self.advertise(ip);
+        if routes.is_confirmed(ip, &peers) {
+            self.address_state = AddressState::Confirmed;
+        }
+    }
+
+    /// Moves to an interface over which a listed peer has answered since the loss. A tunnel that is briefly down therefore does
+    /// not move the node to the default route.
+    fn replace_lost_address(&mut self, listed: &BTreeSet<SocketAddr>, lost_at: Duration, now: Duration) {
+        self.address_state = AddressState::Lost(lost_at);
+        if now < lost_at + ANSWER_DELAY_MAX {
+            // These messages may have arrived at the lost address.
+            self.senders.send_if_modified(|senders| {
+                senders.clear();
+                false
+            });
+        } else if let Some(ip) = Routes::of_host(self.bound)
+            .to_answering(&self.known_peers(listed, now))
+            .first()
+        {
+            self.advertise(*ip);
+            self.address_state = AddressState::Confirmed;
+        }
+    }
+
+    fn known_peers(&mut self, listed: &BTreeSet<SocketAddr>, now: Duration) -> KnownPeers {
         let senders = self.senders.borrow().clone();
         if !senders.is_empty() {
             self.first_message_at.get_or_insert(now);
         }
-        let peers = KnownPeers {
-            listed: Vec::from_iter(listed),
+        KnownPeers {
+            listed: listed.iter().copied().collect(),
             are_answers_due: self
                 .first_message_at
                 .is_some_and(|at| now >= at + ANSWER_DELAY_MAX),
             senders,
-        };
-        let routes = Routes::of_host(self.bound);
-        let ip = routes.correct(self.advertised.ip(), &peers);
-        if ip != self.advertised.ip() {
-            info!(%ip, previous = %self.advertised.ip(), "another interface routes to the peers; advertising its address");
-            self.advertised.set_ip(ip);
-            self.scheduler.add_local_address(self.advertised);
         }
-        // A confirmed address stays, so that a tunnel that is briefly down does not move the node to the default route.
-        self.is_address_guessed = !routes.is_confirmed(ip, &peers);
+    }
+
+    fn advertise(&mut self, ip: IpAddr) {
+        if ip == self.advertised.ip() {
+            return;
+        }
+        info!(%ip, previous = %self.advertised.ip(), "another interface routes to the peers; advertising its address");
+        if !is_on_this_host(self.advertised) {
+            // Another node can get that address.
+            self.scheduler.remove_local_address(self.advertised);
+        }
+        self.advertised.set_ip(ip);
+        self.scheduler.add_local_address(self.advertised);
     }
 
     /// Publishes the discovery status, and logs the changes.
@@ -294,6 +347,16 @@ impl Discovery {
             }
         }
         self.status.send_replace(Arc::new(status));
+    }
+}
+
+/// Waits until a check finds that this host does not have `address`.
+async fn address_loss(address: SocketAddr) {
+    loop {
+        tokio::time::sleep(ADDRESS_CHECK_INTERVAL).await;
+        if !is_on_this_host(address) {
+            return;
+        }
     }
 }
 
