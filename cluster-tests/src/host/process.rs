@@ -93,6 +93,28 @@ impl Process {
         panic!("only Linux can set the limits of another process")
     }
 
+    /// Sets the send buffer of each UDP socket of the process, as if `net.core.wmem_max` were `bytes`. All network namespaces share
+    /// that setting, so a test cannot change it.
+    ///
+    /// # Panics
+    /// The process has no such socket, or the kernel refuses access to it.
+    #[cfg(target_os = "linux")]
+    pub fn set_udp_send_buffers(self, bytes: usize) {
+        use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
+        let process = pidfd_open(self.id, PidfdFlags::empty()).expect("the process runs");
+        let files = fs::read_dir(self.proc_path("fd")).expect("the process runs");
+        let numbers = files.filter_map(|file| file.ok()?.file_name().to_str()?.parse().ok());
+        let copies =
+            numbers.filter_map(|number| pidfd_getfd(&process, number, PidfdGetfdFlags::empty()).ok());
+        let resized = copies.filter(|copy| {
+            let socket = socket2::SockRef::from(copy);
+            socket.r#type().is_ok_and(|it| it == socket2::Type::DGRAM)
+                && socket.set_send_buffer_size(bytes).is_ok()
+        });
+        assert!(resized.count() > 0, "no UDP socket is accessible");
+    }
+
     fn proc_status_field(self, field: &str) -> String {
         let status_field = fs::read_to_string(self.proc_path("status")).unwrap_or_default();
         let value = status_field.lines().find_map(|line| line.strip_prefix(field));

@@ -199,13 +199,13 @@ impl ClientSyncDriver {
     }
 
     /// Sends the pending records and survey messages. Returns whether more are pending.
-    pub(crate) async fn poll(&mut self, sender: &mut Sender, context: SyncContext, now: Now) -> bool {
+    pub(crate) fn poll(&mut self, sender: &mut Sender, context: SyncContext, now: Now) -> bool {
         if !self.surveys.is_empty() {
             self.poll_surveys(now.monotonic);
         }
         let has_more = self.client_sync.poll(context, now);
         while let Some((to, message)) = self.client_sync.poll_transmit() {
-            sender.send_message(to, &message).await;
+            sender.send_message(to, &message);
         }
         has_more
     }

@@ -46,6 +46,8 @@ const POSTPONED_FRAMES_MAX: usize = 256;
 /// The maximum number of datagrams sent before the socket is read again, so that the receive buffer does not overflow during a
 /// burst to many peers.
 const SEND_BATCH_MAX: usize = 256;
+/// The time for a full send buffer to drain. The remaining frames stay in the outbox meanwhile.
+const BLOCKED_SEND_DELAY: Duration = Duration::from_millis(1);
 /// The number of table slots scanned at once for a snapshot, which takes a fraction of a millisecond.
 const SNAPSHOT_BATCH_SLOTS: u32 = 1024;
 /// The interval for refreshing the status, which only operators and scrapers read.
@@ -83,6 +85,8 @@ pub(crate) struct Driver {
     pub(crate) receiver: Receiver,
     pub(crate) postponed_frames: VecDeque<Vec<u8>>,
     pub(crate) sender: Sender,
+    /// When to continue sending after the send buffer was full.
+    pub(crate) resume_sending_at: Option<Duration>,
     pub(crate) membership_inbox: mpsc::Sender<InboxMessage>,
     pub(crate) membership_commands: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
@@ -108,7 +112,7 @@ impl Driver {
     /// Runs until every handle is dropped.
     pub(crate) async fn run(mut self) {
         while self.handle_next_command() {
-            let has_backlog = self.poll().await;
+            let has_backlog = self.poll();
             if has_backlog {
                 // Membership and discovery share this thread: a flood or a sweep must not starve them.
                 tokio::task::yield_now().await;
@@ -123,7 +127,7 @@ impl Driver {
         let core = self.replication.poll_timeout();
         let escrow = self.escrow.poll_timeout().map(|at| self.clock.to_monotonic(at));
         let others = escrow.into_iter().chain(self.readiness.poll_timeout());
-        let deadline = others.fold(core, Duration::min);
+        let deadline = others.chain(self.resume_sending_at).fold(core, Duration::min);
         tokio::select! {
             // `biased` avoids the cost of choosing a random branch. The order does not matter, because every wakeup runs the
             // same iteration, which checks all event sources.
@@ -151,7 +155,7 @@ impl Driver {
 
     /// Runs one iteration: membership, received datagrams, shares, local counts, timers, and then sending. Returns whether more
     /// work is ready.
-    async fn poll(&mut self) -> bool {
+    fn poll(&mut self) -> bool {
         if self.view.has_changed().unwrap_or(false) {
             let view = Arc::clone(&self.view.borrow_and_update());
             self.replication.set_frame_versions(&view);
@@ -169,7 +173,7 @@ impl Driver {
         if self.discovery.has_changed().unwrap_or(false) {
             self.apply_discovery_status();
         }
-        let more_received = self.receive_datagram_batch().await;
+        let more_received = self.receive_datagram_batch();
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
         notices.into_iter().for_each(clock::log_time_notice);
         // Update the shares before handling requests that need tokens: a window may just have started.
@@ -183,10 +187,11 @@ impl Driver {
         if now.monotonic >= self.replication.poll_timeout() {
             self.replication.handle_timeout(now);
         }
-        let more_to_send = self.send_datagram_batch().await;
+        let more_to_send = self.send_datagram_batch();
         // A flush is not complete while the core's outbox still holds datagrams. After this node was paused, waiting requests
         // are released only once the node has resynchronized with its peers.
-        let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
+        let is_sent = !more_to_send && self.resume_sending_at.is_none();
+        let is_flushed = is_sent && !self.replication.has_due() && self.replication.is_in_touch();
         if let Some(ticket) = self.pending_flush_ticket.take_if(|_| is_flushed) {
             self.flusher.complete_flushes_through(ticket);
         }
@@ -199,7 +204,7 @@ impl Driver {
             .complete_caught_up_barriers(&self.replication);
         // Each acknowledgment of client records makes a peer send more.
         let more_records = self.replication.must_drain_socket(now)
-            || self.client_sync_driver.poll(&mut self.sender, context, now).await;
+            || self.client_sync_driver.poll(&mut self.sender, context, now);
         self.publish_state();
         more_received || more_to_send || more_records || self.replication.poll_timeout() <= now.monotonic
     }
@@ -223,7 +228,7 @@ impl Driver {
         self.escrow.handle_listed_nodes(discovery.listed_nodes.clone());
     }
 
-    async fn receive_datagram_batch(&mut self) -> bool {
+    fn receive_datagram_batch(&mut self) -> bool {
         let mut send_at = None;
         for _ in 0..RECEIVE_BATCH_MAX {
             let now = self.clock.now();
@@ -257,13 +262,13 @@ impl Driver {
                     let Some(frame) = self.postponed_frames.pop_front() else {
                         return false;
                     };
-                    self.send_datagram_batch().await;
+                    self.send_datagram_batch();
                     handle_frame(&mut self.replication, &self.clock, &frame);
                 }
             }
             if now.monotonic >= *send_at.get_or_insert(now.monotonic + REPLY_DELAY_MAX) {
                 send_at = None;
-                self.send_datagram_batch().await;
+                self.send_datagram_batch();
             }
         }
         // The socket of an overloaded node is never empty.
@@ -273,14 +278,24 @@ impl Driver {
         true
     }
 
-    /// Sends a batch of the datagrams that the replication core has ready. Returns whether more datagrams may be waiting.
+    /// Sends a batch of the datagrams that the replication core has ready. Returns whether more can be sent at once.
     /// `weir_core::gossip` decides their content and timing.
-    async fn send_datagram_batch(&mut self) -> bool {
+    fn send_datagram_batch(&mut self) -> bool {
+        self.resume_sending_at.take_if(|at| *at <= self.clock.monotonic());
+        if self.resume_sending_at.is_some() {
+            return false;
+        }
+        self.sender
+            .set_suspected_addresses(self.replication.suspected_addresses());
         for _ in 0..SEND_BATCH_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {
                 return false;
             };
-            self.sender.send_frame(&transmit.to, &transmit.payload).await;
+            self.sender.send_frame(&transmit.to, &transmit.payload);
+            if self.sender.is_blocked() {
+                self.resume_sending_at = Some(self.clock.monotonic() + BLOCKED_SEND_DELAY);
+                return false;
+            }
         }
         true
     }

@@ -171,7 +171,7 @@ impl Socket for GossipSocket {
         message.serialize(&mut self.send_buffer);
         if self.send_buffer != EMPTY_ACK {
             for recipient in recipients {
-                self.sender.send_message(recipient, &self.send_buffer).await;
+                self.sender.send_message(recipient, &self.send_buffer);
             }
         }
         Ok(())

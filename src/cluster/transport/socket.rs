@@ -1,6 +1,6 @@
 //! The UDP socket of membership and replication. It encrypts all that it sends, and drops what it cannot decrypt.
 //!
-//! A full send buffer delays the gossip thread only for a bounded time. A malformed datagram is only counted. With a gossip
+//! A send never waits: it drops the datagram if the send buffer is full. A malformed datagram is only counted. With a gossip
 //! key, replayed datagrams are rejected.
 
 use std::io;
@@ -11,9 +11,11 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use weir_core::gossip::codec::is_lease_frame;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{debug, info, warn};
 
@@ -30,9 +32,6 @@ use crate::crypto::seal::DatagramCipher;
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// The size of the receive buffer. It fits any UDP payload, because peers may be configured for larger datagrams.
 const RECEIVE_BYTES_MAX: usize = 65_535;
-/// The number of retries, 1 ms apart, on a full send buffer before a datagram is dropped. Anti-entropy repairs the loss.
-const SEND_RETRIES_MAX: u32 = 10;
-const SEND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// A bound socket that is not yet registered with a runtime.
 pub(crate) struct BoundSocket {
@@ -79,16 +78,21 @@ fn grow_buffers(socket: &Socket) {
     // The kernel silently caps the size, so read it back.
     let asked = socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES);
     let asked = asked.and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
-    let reported = socket.recv_buffer_size().unwrap_or(0);
-    // Linux reports twice what it granted: the other half is for its own bookkeeping (socket(7)).
-    let granted = reported / if cfg!(target_os = "linux") { 2 } else { 1 };
-    if asked.is_err() || granted < SOCKET_BUFFER_BYTES {
-        info!(
-            asked = SOCKET_BUFFER_BYTES,
-            granted,
-            "gossip receive buffer is smaller than requested; raise net.core.rmem_max to reduce \
+    let sizes = [socket.recv_buffer_size(), socket.send_buffer_size()];
+    for (size, (buffer, sysctl)) in sizes
+        .into_iter()
+        .zip([("receive", "rmem_max"), ("send", "wmem_max")])
+    {
+        // Linux reports twice what it granted: the other half is for its own bookkeeping (socket(7)).
+        let granted = size.unwrap_or(0) / if cfg!(target_os = "linux") { 2 } else { 1 };
+        if asked.is_err() || granted < SOCKET_BUFFER_BYTES {
+            info!(
+                asked = SOCKET_BUFFER_BYTES,
+                granted,
+                "gossip {buffer} buffer is smaller than requested; raise net.core.{sysctl} to reduce \
                  packet loss during bursts"
-        );
+            );
+        }
     }
 }
 
@@ -147,38 +151,36 @@ impl Transport {
         envelope.encrypt_sequenced(self.sequencer.next(), parts, datagram);
     }
 
-    /// Sends `handshake` without retries. If it is lost, the peer's next datagram triggers another.
+    /// Sends `handshake`. If it is lost, the peer's next datagram triggers another.
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        let target = self.to_socket_family(to);
-        let sent = self.socket.get_ref().send_to(&datagram, target);
-        self.count_sent(to, sent);
+        self.send(to, &datagram);
     }
 
-    async fn send(&self, to: SocketAddr, datagram: &[u8]) {
-        let target = self.to_socket_family(to);
-        for _ in 0..=SEND_RETRIES_MAX {
-            let sent = self.socket.get_ref().send_to(datagram, target);
-            if !matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
-                return self.count_sent(to, sent);
-            }
-            tokio::time::sleep(SEND_RETRY_DELAY).await;
-        }
-        self.counters.blocked_sends.add(1);
-    }
-
-    fn count_sent(&self, to: SocketAddr, sent: io::Result<usize>) {
-        match sent {
+    /// Sends `datagram`. Returns false if the send buffer is full.
+    fn send(&self, to: SocketAddr, datagram: &[u8]) -> bool {
+        match self.socket.get_ref().send_to(datagram, self.to_socket_family(to)) {
             Ok(bytes) => {
                 self.counters.datagrams_sent.add(1);
                 self.counters.bytes_sent.add(bytes as u64);
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.counters.blocked_sends.add(1);
+                return false;
             }
             Err(error) => {
                 self.counters.send_errors.add(1);
                 debug!(%to, %error, "failed to send gossip datagram");
             }
         }
+        true
+    }
+
+    /// Returns whether half of the send buffer is in use. Linux then reports the socket as not writable.
+    fn is_half_full(&self) -> bool {
+        let mut sockets = [PollFd::new(self.socket.get_ref(), PollFlags::OUT)];
+        poll(&mut sockets, Some(&Timespec::default())) == Ok(0)
     }
 
     fn to_socket_family(&self, to: SocketAddr) -> SocketAddr {
@@ -194,6 +196,8 @@ pub(crate) struct Sender {
     transport: Arc<Transport>,
     datagram_buffer: Vec<u8>,
     message_id: u32,
+    suspected_addresses: Vec<SocketAddr>,
+    is_blocked: bool,
 }
 
 impl Sender {
@@ -203,12 +207,28 @@ impl Sender {
             message_id: StdRng::from_os_rng().next_u32(),
             transport,
             datagram_buffer: Vec::new(),
+            suspected_addresses: Vec::new(),
+            is_blocked: false,
         }
+    }
+
+    /// Sets the peers that do not answer. Apart from probes, they may use only half of the send buffer.
+    ///
+    /// Linux queues the datagrams for a neighbor that ARP does not resolve, and charges them to the socket. A few such peers would
+    /// leave no room for the others. Peers that are suspected for another reason still get everything.
+    pub(crate) fn set_suspected_addresses(&mut self, addresses: impl Iterator<Item = SocketAddr>) {
+        self.suspected_addresses.clear();
+        self.suspected_addresses.extend(addresses);
+    }
+
+    /// Returns whether the last datagram found the send buffer full.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_blocked
     }
 
     /// Sends one replication frame to every address in `to`. The frame is encrypted only once, which is safe because identical
     /// copies of a ciphertext reveal nothing more than a single copy.
-    pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
+    pub(crate) fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
             self.transport.counters.dropped_too_long.add(1);
             let bytes = frame.len();
@@ -217,24 +237,33 @@ impl Sender {
         }
         self.encrypt(&[fragment::FRAME_HEADER, frame]);
         for address in to {
-            self.transport.send(*address, &self.datagram_buffer).await;
+            self.send(*address, is_lease_frame(frame));
         }
     }
 
     /// Sends one membership message, in fragments if need be.
-    pub(crate) async fn send_message(&mut self, to: SocketAddr, message: &[u8]) {
+    pub(crate) fn send_message(&mut self, to: SocketAddr, message: &[u8]) {
         self.message_id = self.message_id.wrapping_add(1);
         match fragment::split_message(message, self.message_id, self.transport.plaintext_bytes_max) {
             Ok(pieces) => {
                 for (header, payload) in pieces {
                     self.encrypt(&[header.as_slice(), payload]);
-                    self.transport.send(to, &self.datagram_buffer).await;
+                    self.send(to, false);
                 }
             }
             Err(error) => {
                 self.transport.counters.dropped_too_long.add(1);
                 warn!(%error, "failed to send membership message");
             }
+        }
+    }
+
+    fn send(&mut self, to: SocketAddr, may_be_probe: bool) {
+        if !may_be_probe && self.suspected_addresses.contains(&to) && self.transport.is_half_full() {
+            // Anti-entropy repairs the loss.
+            self.transport.counters.blocked_sends.add(1);
+        } else {
+            self.is_blocked = !self.transport.send(to, &self.datagram_buffer);
         }
     }
 

@@ -298,6 +298,10 @@ impl Leases {
         self.windows.drop_idle_ledgers(self.peers.reply_timeout(), now);
     }
 
+    pub(super) fn suspected_peers(&self) -> impl Iterator<Item = OriginIndex> {
+        self.peers.suspected_peers()
+    }
+
     /// Returns whether every live node takes part in leases and is reachable.
     pub(super) fn are_all_nodes_participating(&self) -> bool {
         !self.has_legacy_peers && self.peers.reachable_nodes().len() as u64 == self.peers.node_count()

@@ -2,11 +2,14 @@
 //!
 //! - `addresses`: each node advertises an address that its peers can reach.
 //! - `seeds`: listed nodes that do not answer.
+//! - `unreachable`: a peer that cannot be reached costs the others nothing.
 //! - `mistakes`: each common mistake has a diagnosis, and a remedy that works.
 
 mod addresses;
 mod mistakes;
 mod seeds;
+#[cfg(target_os = "linux")]
+mod unreachable;
 
 const ALL: &[usize] = cluster_tests::Hosts::ALL;
 const FIRST_TWO: &[usize] = &[0, 1];

@@ -109,6 +109,7 @@ impl Harness {
             commands,
             flusher: flusher.clone(),
             pending_flush_ticket: None,
+            resume_sending_at: None,
             clock: Clock::start(),
             readiness: Readiness::new(Duration::ZERO),
             ready,
@@ -173,7 +174,7 @@ async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_befor
             harness.driver.clock.monotonic() < deadline,
             "the flush does not end"
         );
-        harness.driver.poll().await;
+        harness.driver.poll();
         turns += 1;
     }
     assert!(turns > 1 && harness.datagrams_sent() > SEND_BATCH_MAX as u64);
@@ -196,7 +197,7 @@ async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
     // Before the first iteration, the node has no tokens. The row that this check creates must receive the share that the node
     // takes later.
     assert!(!check(&harness).short.is_empty());
-    harness.driver.poll().await;
+    harness.driver.poll();
     let outcomes: Vec<_> = (0..6).map(|_| check(&harness).outcome).collect();
     assert_eq!(outcomes[4], Outcome::Admitted);
     assert_eq!(outcomes[5], Outcome::Denied { window: 0 });
@@ -209,7 +210,7 @@ async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
         panic!("the estate was not published")
     };
     assert_eq!(HandoffRecord::from_text(&text).unwrap().will, None);
-    harness.driver.poll().await;
+    harness.driver.poll();
     assert!(
         harness.membership.try_recv().is_err(),
         "nothing new is to be said"
@@ -229,7 +230,7 @@ async fn a_loop_that_never_waits_still_reads_its_socket() {
                 "datagram {sent} was not read"
             );
             // Without an `await`, the runtime never learns that the socket is readable.
-            assert!(!is_pending(std::pin::pin!(harness.driver.poll())));
+            harness.driver.poll();
         }
     }
 }
@@ -240,25 +241,24 @@ async fn small_frames_overtake_bulk_frames_only_on_a_starting_node() {
     for (is_ready, handled_in_first_batch) in [(false, 2), (true, RECEIVE_BATCH_MAX as u64)] {
         let [mut node, mut peer] = [(); 2].map(|()| Harness::new(None, SyncMode::Gossip));
         if is_ready {
-            node.driver.poll().await;
+            node.driver.poll();
         }
         assert_eq!(node.driver.readiness.is_ready(), is_ready);
         for _ in 1..RECEIVE_BATCH_MAX {
-            peer.driver.sender.send_frame(&[node.address], &[0; 1_000]).await;
+            peer.driver.sender.send_frame(&[node.address], &[0; 1_000]);
         }
         // The peer's own copy arrives after all frames for the node.
         peer.driver
             .sender
-            .send_frame(&[node.address, peer.address], &[0; 100])
-            .await;
+            .send_frame(&[node.address, peer.address], &[0; 100]);
         peer.driver.receiver.readable().await;
         // The frames are invalid, so each is refused when it is handled.
-        assert!(node.driver.receive_datagram_batch().await);
+        assert!(node.driver.receive_datagram_batch());
         assert_eq!(
             node.driver.replication.stats().frames_refused,
             handled_in_first_batch
         );
-        while node.driver.receive_datagram_batch().await {}
+        while node.driver.receive_datagram_batch() {}
         assert_eq!(
             node.driver.replication.stats().frames_refused,
             RECEIVE_BATCH_MAX as u64

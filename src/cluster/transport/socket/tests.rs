@@ -106,9 +106,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
     for datagram_bytes in [crate::DATAGRAM_BYTES_MIN, 1_200, 9_000, 65_000] {
         let wire = RawSocket::new();
         let transport = bind_transport(datagram_bytes);
-        Sender::new(Arc::clone(&transport))
-            .send_message(wire.address(), &message)
-            .await;
+        Sender::new(Arc::clone(&transport)).send_message(wire.address(), &message);
         let datagrams = wire.receive_datagrams(datagrams_sent(&transport));
         let longest = datagrams.iter().map(Vec::len).max();
         assert_eq!(longest, Some(datagram_bytes), "full datagrams, and none above");
@@ -130,7 +128,7 @@ async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent
     let wire = RawSocket::new();
     let transport = bind_transport(DATAGRAM_BYTES);
     let mut sender = Sender::new(Arc::clone(&transport));
-    sender.send_frame(&[wire.address()], &vec![7; room + 1]).await;
+    sender.send_frame(&[wire.address()], &vec![7; room + 1]);
     assert_eq!(
         (
             datagrams_sent(&transport),
@@ -138,7 +136,7 @@ async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent
         ),
         (0, 1)
     );
-    sender.send_frame(&[wire.address()], &vec![7; room]).await;
+    sender.send_frame(&[wire.address()], &vec![7; room]);
     assert_eq!(
         (
             datagrams_sent(&transport),

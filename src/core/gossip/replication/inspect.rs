@@ -1,5 +1,6 @@
 //! Read-only views for the driver, the admin API and tests.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use weir_rules::Now;
@@ -171,6 +172,13 @@ impl Replication {
     #[must_use]
     pub fn lease_health(&self, now: Now) -> LeaseHealth {
         self.leases.health(&self.origins, now)
+    }
+
+    /// Returns the addresses of the live peers that do not answer probes.
+    #[doc(hidden)]
+    pub fn suspected_addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let suspected = self.leases.suspected_peers();
+        suspected.filter_map(|peer| self.origins.get(peer)?.address())
     }
 
     /// Returns how often this node has changed its arbiters.

@@ -225,6 +225,12 @@ impl Peers {
         &self.reachable_nodes
     }
 
+    pub(crate) fn suspected_peers(&self) -> impl Iterator<Item = OriginIndex> {
+        let count = (self.links.len() + 1).saturating_sub(self.reachable_nodes.len());
+        let suspected = self.links.iter().filter(|(_, link)| link.is_suspected());
+        suspected.take(count).map(|(peer, _)| *peer)
+    }
+
     /// Returns the peers that are suspected, and have been silent for less than `limit`.
     pub(crate) fn recently_suspected_peers(&self, limit: Duration, now: Duration) -> Vec<OriginIndex> {
         if self.reachable_nodes.len() > self.links.len() {
