@@ -20,12 +20,49 @@ use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
+/// A peer that has sent no frame for this long, while it was asked for its counts, has probably failed.
+const FAILED_PEER_SILENCE: Duration = Duration::from_secs(1);
+/// A peer that is older than this and has sent no frame is unreachable rather than new.
+const JOIN_TIME_MAX: Duration = Duration::from_secs(60);
+
 #[doc(hidden)]
 impl ClusterHandle {
     /// Sets the IDs of the rule windows for which this node produces usage reports from now on.
     pub fn set_usage_meters(&self, meters: Vec<String>) {
         self.lock_coverage_history()
             .set_usage_meters(meters, wall_clock());
+    }
+
+    /// Records whether all expected nodes are in the cluster now.
+    pub fn record_cluster_size(&self, is_complete: bool) {
+        self.lock_coverage_history()
+            .record_cluster_size(is_complete, wall_clock());
+    }
+
+    /// Returns the last time at which any node saw all expected nodes in the cluster.
+    #[must_use]
+    pub fn complete_at(&self) -> UnixMillis {
+        self.lock_coverage_history().complete_at()
+    }
+
+    /// Returns whether `window` may lack hits of `peer`, whose latest counts have not arrived. A peer that has fallen silent
+    /// affects only the windows that its crash would.
+    #[must_use]
+    pub fn may_lack_hits_of(&self, peer: &ReplicaId, window: Window) -> bool {
+        let status = self.status();
+        let silence = status
+            .peers
+            .iter()
+            .find(|it| it.replica == *peer)
+            .and_then(|it| it.last_heard);
+        silence.is_none_or(|silence| silence < FAILED_PEER_SILENCE)
+            || self.lock_coverage_history().may_have_unsent_hits(peer, window)
+    }
+
+    /// Returns a future that resolves once the live peers differ from those at this call, or the gossip thread has stopped.
+    pub fn peer_change(&self) -> impl Future<Output = ()> + use<> {
+        let (mut view, known) = (self.view.clone(), self.view.borrow().peers.clone());
+        async move { drop(view.wait_for(|view| view.peers != known).await) }
     }
 
     /// Merges the coverage histories of the peers into this node's history, and publishes the result.
@@ -92,6 +129,7 @@ impl ClusterHandle {
         let text = {
             let (members, now, mut history) = (self.members(), wall_clock(), self.lock_coverage_history());
             self.record_lost_counts(&mut history, &members, now);
+            history.share_complete_at();
             history.compact(now);
             published_text(&history)
         };
@@ -185,9 +223,15 @@ impl ClusterHandle {
         }
         #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
         let clocks = (Instant::now(), now);
+        let is_new = |it: &Member| it.live && !it.is_self && !history.last_frames.contains(&it.replica);
+        let is_joining = |it: &Member| is_new(it) && now.since(started_at(&it.replica)) < JOIN_TIME_MAX;
+        let has_newcomer = members.iter().any(is_joining);
         history
             .last_frames
             .update(members, |member| silence_of(member, &status), clocks);
+        if has_newcomer {
+            history.record_last_frames(members);
+        }
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
                 Presence::Left => history.record_final_counts_received(&member.replica, now),

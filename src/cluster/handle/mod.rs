@@ -152,13 +152,6 @@ impl ClusterHandle {
         !self.observations.load().new_replicas.is_empty()
     }
 
-    /// Returns the last time at which this process saw `sync.min_replicas` live nodes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn complete_at(&self) -> UnixMillis {
-        self.observations.load().complete_at
-    }
-
     /// Publishes the periods in whose current bounded windows this node holds no share.
     ///
     /// # Errors

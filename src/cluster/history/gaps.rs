@@ -6,7 +6,9 @@ use weir_core::membership::Member;
 use weir_core::readings::{GapCause, UsageGap};
 use weir_core::{RuleId, UnixMillis, Window};
 
-use super::{CoverageHistory, LOST_METER_PREFIX, REPORTED_WINDOWS_MAX, UNSENT_HITS_MARGIN, node_of};
+use super::{
+    CoverageHistory, LOST_METER_PREFIX, REPORTED_WINDOWS_MAX, SEVERAL_NODES, UNSENT_HITS_MARGIN, node_of,
+};
 
 /// The report of one rule in one window, and the current state of the cluster.
 pub(crate) struct GapQuery<'a> {
@@ -128,6 +130,10 @@ impl CoverageHistory {
             let start = run.held.minus(UNSENT_HITS_MARGIN);
             let end = run.counted_until(query.member(replica).is_some(), query.now);
             let node = node_of(replica);
+            if node == SEVERAL_NODES {
+                let message = format!("hits from {start} to {end} may be missing: nodes crashed too often to list each gap");
+                return query.cluster_gap(GapCause::NodeLost, start, end, message);
+            }
             let mut message = format!(
                 "hits of node {node} from {start} to {end} may be missing: it crashed, is unreachable, or stopped \
                  before a peer had its counts and its last snapshot has not been loaded"

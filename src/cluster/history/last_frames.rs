@@ -33,6 +33,11 @@ impl LastFrames {
         self.0 = last_frames.collect();
     }
 
+    /// Returns whether a frame of `replica` has been recorded.
+    pub(crate) fn contains(&self, replica: &ReplicaId) -> bool {
+        self.0.contains_key(replica)
+    }
+
     /// Returns the time of the last frame of `replica`, or its start time if no frame has arrived.
     pub(crate) fn time_of(&self, replica: &ReplicaId) -> UnixMillis {
         self.0

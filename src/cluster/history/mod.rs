@@ -1,16 +1,16 @@
 //! Tracks the periods in which a node's counts may be missing hits (docs/internals/adr/0069). This module does no I/O;
-//! `handle::history` updates the history, and `gaps` reads it for one report.
+//! `handle::history` updates the history, `compaction` bounds its size, and `gaps` reads it for one report.
 //!
 //! A history is a CRDT that is gossiped and stored together with the counts. A record that hits were lost is merged from any
 //! node. A record that a period is complete is merged only after the counts of that period have arrived.
 
+mod compaction;
 mod gaps;
 mod last_frames;
 #[cfg(test)]
 mod tests;
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -27,11 +27,8 @@ pub(crate) const HISTORY_BYTES_MAX: usize = 56 << 10;
 /// The maximum number of rule windows with usage reports, across all rules. Reports for any further windows are marked
 /// incomplete.
 const REPORTED_WINDOWS_MAX: usize = 400;
-/// The maximum numbers of covered intervals and of process runs that a history retains. Dropping an entry is safe, because it
-/// can only cause more reports to be marked incomplete.
-const COVERED_INTERVALS_MAX: usize = 32;
-const RUNS_WITH_GAPS_MAX: usize = 64;
-const COMPLETE_RUNS_MAX: usize = 128;
+/// The maximum number of peers whose last frames are recorded when a node joins.
+const RECORDED_PEERS_MAX: usize = 8;
 /// The maximum age of a snapshot whose history a restarted node continues without a gap. An older snapshot may be a backup, or
 /// other nodes may have run since it was written.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
@@ -42,6 +39,8 @@ const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 /// The start of the key of a run that stands for a meter window with lost rows. No node ID contains a space. Version 0.5.0
 /// relays and stores such a run, and marks its window.
 const LOST_METER_PREFIX: &str = "meter ";
+/// The node in the key of a run that stands for the gaps of several processes. Versions up to 0.8.0 report it like a crash.
+const SEVERAL_NODES: &str = "several nodes";
 
 /// A CRDT that records for which periods a node's counts are complete, and when hits may have been lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,8 +55,16 @@ pub(crate) struct CoverageHistory {
     runs: BTreeMap<String, ProcessRun>,
     /// The last time at which a node dropped counts of unknown rules for lack of capacity.
     evicted_at: UnixMillis,
-    /// The last time at which a process that is not in `runs` stopped with unsent counts.
+    /// The last time at which a process that is not in `runs` stopped with unsent counts. Only versions up to 0.8.0 raise it.
     unflushed_at: UnixMillis,
+    /// The last time at which no expected node was missing from the cluster.
+    complete_at: UnixMillis,
+    /// The same time, as this process has seen it. Every change is gossiped, so `complete_at` follows only when it is needed.
+    #[serde(skip)]
+    seen_complete_at: UnixMillis,
+    /// The dead members whose gaps are part of a run of [`SEVERAL_NODES`], and must not be recorded again.
+    #[serde(skip)]
+    combined_members: BTreeSet<String>,
     /// The end of the history restored from disk. Cleared when `meters` is first set.
     #[serde(skip)]
     restored_until: Option<UnixMillis>,
@@ -150,6 +157,7 @@ impl CoverageHistory {
         now: UnixMillis,
     ) -> Self {
         let mut saved = self.clone();
+        saved.share_complete_at();
         saved.covered.iter_mut().for_each(|it| it.1 = it.1.min(now));
         for (replica, held) in live {
             saved.merge_process_run(replica.to_string(), ProcessRun::new(held, FOREVER));
@@ -175,6 +183,47 @@ impl CoverageHistory {
             let at = known.get(&meter).copied().unwrap_or(unreported_at);
             self.meters.insert(meter, at);
         }
+    }
+
+    /// Records whether all expected nodes are in the cluster at `now`.
+    pub(crate) fn record_cluster_size(&mut self, is_complete: bool, now: UnixMillis) {
+        if self.complete_at > now.plus(UNSENT_HITS_MARGIN) {
+            // The clock was set back.
+            self.complete_at = UnixMillis(0);
+        }
+        match is_complete {
+            true => self.seen_complete_at = now,
+            false => self.share_complete_at(),
+        }
+    }
+
+    /// Makes the last time at which this process saw a complete cluster part of the history's text.
+    pub(crate) fn share_complete_at(&mut self) {
+        self.complete_at = self.complete_at();
+        self.seen_complete_at = UnixMillis(0);
+    }
+
+    /// Returns the last time at which any node saw all expected nodes in the cluster.
+    pub(crate) fn complete_at(&self) -> UnixMillis {
+        self.complete_at.max(self.seen_complete_at)
+    }
+
+    /// Records the last frames of the peers that have been silent for longest, for a node that is joining. If one of them has just
+    /// crashed and no other node lives to detect that, the newcomer would date the crash to the start of that process.
+    pub(crate) fn record_last_frames(&mut self, members: &[Member]) {
+        let live = members.iter().filter(|member| member.live && !member.is_self);
+        let mut peers =
+            Vec::from_iter(live.map(|it| (self.last_frames.time_of(&it.replica), it.replica.to_string())));
+        peers.retain(|(_, key)| self.runs.get(key).is_none_or(|run| !run.has_gap()));
+        peers.sort_unstable();
+        for (time, key) in peers.into_iter().take(RECORDED_PEERS_MAX) {
+            self.merge_process_run(key, ProcessRun::new(time, time));
+        }
+    }
+
+    /// Returns whether `replica` may have counted hits in `window` that it had not sent by its last frame.
+    pub(crate) fn may_have_unsent_hits(&self, replica: &ReplicaId, window: Window) -> bool {
+        self.last_frames.time_of(replica).minus(UNSENT_HITS_MARGIN) < window.end
     }
 
     /// Records the `total` number of times that this node has dropped counts of unknown rules for lack of capacity.
@@ -206,8 +255,11 @@ impl CoverageHistory {
         listed: &[SocketAddr],
         now: UnixMillis,
     ) {
-        for member in members.iter().filter(|member| !member.live) {
-            let run = self.runs.get_mut(&member.replica.to_string());
+        let dead = members.iter().filter(|member| !member.live);
+        let dead = BTreeMap::from_iter(dead.map(|member| (member.replica.to_string(), member)));
+        self.combined_members.retain(|key| dead.contains_key(key));
+        for (key, member) in dead {
+            let run = self.runs.get_mut(&key);
             if let Some(run) = run.filter(|run| run.has_gap() && run.gone.is_none()) {
                 run.gone = Some(FOREVER);
                 run.address = Some(member.address).filter(|address| listed.contains(address));
@@ -219,7 +271,14 @@ impl CoverageHistory {
                     && it.replica.to_string() != *key
             });
             if let Some(successor) = successor {
-                run.gone = Some(started_at(&successor.replica).min(now));
+                // A process that has moved to the address can have started much earlier.
+                let has_moved = successor.replica.node.as_str() != node_of(key)
+                    && started_at(&successor.replica) < run.held;
+                run.gone = Some(if has_moved {
+                    now
+                } else {
+                    started_at(&successor.replica).min(now)
+                });
             } else if run.address.is_some_and(|address| !listed.contains(&address)) {
                 run.gone = Some(now);
             }
@@ -229,11 +288,29 @@ impl CoverageHistory {
     /// Records that `replica`, last seen at `held`, is unreachable. The latest `held` of any node applies, because a node that
     /// has just joined knows only when the process started.
     pub(crate) fn record_unreachable(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
-        let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
+        let key = replica.to_string();
+        if self.combined_members.contains(&key) {
+            return;
+        }
+        let known = self.runs.get(&key).copied();
+        let held = match known {
+            // The nodes that knew the process may have combined its gap with others.
+            None if held == started_at(replica) => self
+                .combined_runs()
+                .map(|run| run.held)
+                .fold(held, UnixMillis::max),
+            _ => held,
+        };
+        let known = known.unwrap_or_default();
         if known.held != FOREVER && (!known.has_gap() || held > known.held) {
             let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
-            self.merge_process_run(replica.to_string(), ProcessRun::new(held, end));
+            self.merge_process_run(key, ProcessRun::new(held, end));
         }
+    }
+
+    fn combined_runs(&self) -> impl Iterator<Item = ProcessRun> {
+        let combined = self.runs.iter().filter(|(key, _)| node_of(key) == SEVERAL_NODES);
+        combined.map(|(_, run)| *run)
     }
 
     /// Records that the final counts of `replica` have arrived.
@@ -262,6 +339,10 @@ impl CoverageHistory {
         }
         self.evicted_at = self.evicted_at.max(other.evicted_at);
         self.unflushed_at = self.unflushed_at.max(other.unflushed_at);
+        // The time of a clock that is far ahead would hide later gaps.
+        if other.complete_at <= now.plus(UNSENT_HITS_MARGIN) {
+            self.complete_at = self.complete_at.max(other.complete_at);
+        }
     }
 
     /// Merges the periods that a peer's history `other` marks as complete. This node must already have the counts of that peer.
@@ -277,39 +358,6 @@ impl CoverageHistory {
         (run.held, run.end) = (run.held.max(other.held), run.end.max(other.end));
         run.gone = run.gone.into_iter().chain(other.gone).min();
         run.address = run.address.max(other.address);
-    }
-
-    /// Joins overlapping intervals, and drops the entries that exceed the size limits of a history.
-    pub(crate) fn compact(&mut self, now: UnixMillis) {
-        self.covered.retain(|(start, end)| start < end);
-        self.covered.sort_unstable();
-        self.covered.dedup_by(|next, kept| {
-            let overlaps = next.0 <= kept.1;
-            if overlaps {
-                kept.1 = kept.1.max(next.1);
-            }
-            overlaps
-        });
-        self.covered
-            .drain(..self.covered.len().saturating_sub(COVERED_INTERVALS_MAX));
-        let mut runs = Vec::from_iter(std::mem::take(&mut self.runs));
-        // A window cannot be exported after the next one has ended.
-        runs.retain(|(key, run)| {
-            !key.starts_with(LOST_METER_PREFIX) || now.since(run.end) / 2 < run.end.since(run.held)
-        });
-        runs.sort_by_key(|(_, run)| Reverse(run.end));
-        let (mut lost, mut settled): (Vec<_>, Vec<_>) = runs.into_iter().partition(|(_, run)| run.has_gap());
-        for (_, run) in lost.iter().skip(RUNS_WITH_GAPS_MAX) {
-            self.unflushed_at = self.unflushed_at.max(run.counted_until(false, now).min(now));
-        }
-        lost.truncate(RUNS_WITH_GAPS_MAX);
-        // A run without a gap is needed only by a node that restores a snapshot in which that process is still live.
-        settled.retain(|(_, run)| now.since(run.end) < 2 * SNAPSHOT_AGE_MAX);
-        settled.truncate(COMPLETE_RUNS_MAX);
-        for (_, run) in &mut settled {
-            *run = ProcessRun::new(run.held, run.end);
-        }
-        self.runs.extend(lost.into_iter().chain(settled));
     }
 }
 

@@ -345,3 +345,102 @@ fn no_text_of_a_peer_causes_a_panic() {
         assert!(!merged.covered.is_empty() && hours_with_gaps(&merged).len() <= 6);
     }
 }
+
+#[test]
+fn the_last_time_of_a_complete_cluster_outlasts_its_witness_but_is_not_gossiped_meanwhile() {
+    let (mut witness, mut newcomer) = (new_history(0), new_history(200));
+    let text = witness.to_text();
+    witness.record_cluster_size(true, time_at_minute(130));
+    assert_eq!(witness.to_text(), text);
+    let restored = resumed_history(&witness.for_snapshot([], time_at_minute(130)), 140);
+    witness.record_cluster_size(false, time_at_minute(131));
+    let published = CoverageHistory::from_text(&witness.to_text());
+    merge(&mut newcomer, &published, 100);
+    assert_eq!(newcomer.complete_at(), UnixMillis(0), "a time in the future");
+    merge(&mut newcomer, &published, 200);
+    assert_eq!(
+        [restored.complete_at(), newcomer.complete_at()],
+        [time_at_minute(130); 2]
+    );
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
+fn a_newcomer_dates_a_crash_that_no_other_node_lived_to_detect() {
+    let (mut peer, mut newcomer, crashed) = (new_history(0), new_history(190), [live_member("b", 0, 1)]);
+    let clocks = (std::time::Instant::now(), time_at_minute(190));
+    peer.last_frames
+        .update(&crashed, |_| Some(Duration::ZERO), clocks);
+    peer.record_last_frames(&crashed);
+    merge(&mut newcomer, &CoverageHistory::from_text(&peer.to_text()), 190);
+    assert_eq!(hours_with_gaps(&newcomer), [0; 0]);
+    newcomer.record_unreachable(&crashed[0].replica, time_at_minute(0), time_at_minute(191));
+    assert_eq!(hours_with_gaps(&newcomer), [3]);
+}
+
+#[test]
+fn many_stops_of_all_nodes_leave_the_previous_window_covered() {
+    let mut history = new_history(0);
+    for minute in 130..175 {
+        let saved = final_snapshot(&history, &replica("a", minute), &[], minute);
+        history = with_test_meter(
+            saved.resume_after_restart(None, false, time_at_minute(minute)),
+            minute,
+        );
+    }
+    assert_eq!(hours_with_gaps(&history), [2]);
+}
+
+/// Three nodes see hundreds of crashes in hour 4, after some in the hours before. They exchange their histories at random.
+#[test]
+fn later_crashes_neither_change_the_previous_window_nor_hide_a_gap() {
+    for seed in 0..8 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut nodes = [0; 3].map(new_history);
+        let mut crashes = Vec::new();
+        let mut expected = None;
+        for (hour, count) in [(1, 70), (3, [0, 1, 40, 90][seed as usize % 4]), (4, 300)] {
+            let mut seconds = Vec::from_iter((0..count).map(|_| random.random_range(60..3_500)));
+            seconds.sort_unstable();
+            for second in seconds {
+                let held = time_at_minute(hour * 60).plus(Duration::from_secs(second));
+                let (crashed, now) = (
+                    replica("b", held.0 * 1_000 - 1_000),
+                    held.plus(Duration::from_secs(4)),
+                );
+                let [witness, other] = [(); 2].map(|()| random.random_range(0..3));
+                nodes[witness].record_unreachable(&crashed, held, now);
+                nodes[witness].compact(now);
+                let published = CoverageHistory::from_text(&nodes[witness].to_text());
+                nodes[other].merge_lost_counts(&published, now);
+                nodes[other].compact(now);
+                crashes.push(held);
+            }
+            for (from, to) in [(0, 1), (1, 2), (2, 0), (0, 1)].repeat(3) {
+                let published = nodes[from].clone();
+                merge(&mut nodes[to], &published, hour * 60 + 59);
+            }
+            assert!(
+                nodes
+                    .iter()
+                    .all(|it| it.runs == nodes[0].runs && it.runs.len() <= 64),
+                "seed {seed}"
+            );
+            if hour >= 3 {
+                let gaps = nodes[0].gaps(&query_for_hour(3));
+                assert_eq!(gaps.is_empty(), seed % 4 == 0, "seed {seed}");
+                // A full history makes room for the first gap of the next window.
+                if seed % 4 < 3 {
+                    let sizes = Vec::from_iter(gaps.iter().map(|gap| (gap.interval, gap.missing)));
+                    assert_eq!(*expected.get_or_insert(sizes.clone()), sizes, "seed {seed}");
+                }
+            }
+        }
+        let gaps = Vec::from_iter((0..6).flat_map(|hour| nodes[0].gaps(&query_for_hour(hour))));
+        let is_in_gap = |at: &UnixMillis| {
+            gaps.iter()
+                .any(|gap| (gap.interval.start..gap.interval.end).contains(at))
+        };
+        assert!(crashes.iter().all(is_in_gap), "seed {seed}");
+    }
+}

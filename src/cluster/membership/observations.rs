@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use weir_core::UnixMillis;
 use weir_core::replica::ReplicaId;
 
 /// The latest observations. The membership task replaces them before it publishes a view.
@@ -20,6 +19,4 @@ pub(crate) struct Observations {
     /// The replicas that were discovered too recently to have failed. chitchat lists a new replica as dead until its second
     /// heartbeat.
     pub(crate) new_replicas: BTreeSet<ReplicaId>,
-    /// The last time at which `sync.min_replicas` nodes were live.
-    pub(crate) complete_at: UnixMillis,
 }

@@ -105,7 +105,6 @@ pub(crate) struct Membership {
     flusher: Flusher,
     clock: Clock,
     failure_timeout: Duration,
-    replicas_min: usize,
     filter_bypass: FilterBypass,
     departure_receipts: DepartureReceipts,
     /// The sync mode that this node publishes.
@@ -177,7 +176,6 @@ impl Membership {
             suspended_before: UnixMillis(0),
             chitchat: Arc::new(handle),
             failure_timeout: failure_timeout(&config),
-            replicas_min: config.replicas_min as usize,
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
             channels,
@@ -295,10 +293,6 @@ impl Membership {
         let (sightings, unready, suspended_before) = self.chitchat.with_chitchat(read).await;
         let mut view = self.table.build_cluster_view(sightings, self.clock.monotonic());
         observations.new_replicas = self.record_new_replicas(&view);
-        observations.complete_at = match 1 + view.peers.len() >= self.replicas_min {
-            true => self.clock.now().wall,
-            false => self.channels.observations.load().complete_at,
-        };
         view.lacking = unready;
         view.malformed_records = self.peer_records.malformed_count();
         if let Some(next) = self.follow_cluster_mode(&view).await {

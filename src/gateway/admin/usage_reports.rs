@@ -35,14 +35,23 @@ impl NodeParts {
         }
     }
 
-    /// Updates the usage history periodically and after reloads, until the future is dropped.
+    /// Updates the usage history periodically, and after reloads and changes of peers, until the future is dropped.
     pub(crate) async fn maintain_history(self: Arc<Self>) {
         self.wait_for_rules().await;
         self.limiter.counters().keep_ended(None);
         let _ = self.cluster.wait_ready().await;
-        while self.exchange_usage_history(false).await.is_some() {
-            // Until the peers learn that a reload has removed a report, their exports lack hits without saying so.
-            let _ = tokio::time::timeout(UPDATE_INTERVAL, self.reload_stats.applied.notified()).await;
+        loop {
+            let peer_change = self.cluster.peer_change();
+            if self.exchange_usage_history(false).await.is_none() {
+                return;
+            }
+            tokio::select! {
+                () = tokio::time::sleep(UPDATE_INTERVAL) => {}
+                // Until the peers learn that a reload has removed a report, their exports lack hits without saying so.
+                () = self.reload_stats.applied.notified() => {}
+                // A newcomer needs what this node knows about recent crashes, before this node stops too.
+                () = peer_change => {}
+            }
         }
     }
 
@@ -70,39 +79,56 @@ impl NodeParts {
 
     /// Waits for the peers' counts, and returns the reasons why the counts of `rule` in `windows` may be incomplete.
     pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
-        let mut pending = Vec::new();
-        match self.exchange_usage_history(true).await {
-            None => pending.push("this node is starting or stopping, and may lack the counts of its peers".to_owned()),
-            Some(peers) if peers.is_empty() => {}
-            Some(peers) => pending.push(format!(
-                "the latest counts of {} have not arrived: such a node is starting, unreachable or not upgraded; export again",
-                join_names(peers.iter().map(|peer| peer.node.to_string()))
-            )),
-        }
-        let is_split = |it: &Problem| {
-            use Problem::{Alone, DuplicateNodeId, GossipRejected, NodeIdReused};
-            matches!(
-                it,
-                Alone { .. } | GossipRejected { .. } | DuplicateNodeId | NodeIdReused { .. }
-            )
-        };
-        let describe = |problem: Problem| problem.finding("this node").problem;
-        pending.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));
-        let mut gaps = Vec::new();
+        let late_peers = self.exchange_usage_history(true).await;
+        let (problems, mut gaps) = (self.monitor.problems(), Vec::new());
         for &(period, window) in windows {
+            let pending = self.pending_reasons(late_peers.as_deref(), &problems, window);
             let pending_gap = |message| UsageGap::new(GapCause::Pending, window, message);
             let recorded = self
                 .cluster
                 .usage_gaps(&meter_id(rule, period), rule, period, window)
                 .await;
             let recorded = recorded.unwrap_or_else(|error| vec![pending_gap(error.to_string())]);
-            let all = pending.iter().cloned().map(pending_gap).chain(recorded);
+            let all = pending.into_iter().map(pending_gap).chain(recorded);
             let all = all.chain(self.monitor.missing_nodes_gap(window, wall_clock()));
             gaps.extend(all.map(|gap| (period, gap)));
         }
         let problems = self.cluster.snapshot_problems(wall_clock());
+        let describe = |problem: Problem| problem.finding("this node").problem;
         let warnings = problems.into_iter().map(describe).collect();
         ReportCompleteness { gaps, warnings }
+    }
+
+    /// Returns the reasons why counts of `window` may have yet to arrive. `late_peers` is the result of the history's exchange.
+    fn pending_reasons(
+        &self,
+        late_peers: Option<&[ReplicaId]>,
+        problems: &[Problem],
+        window: Window,
+    ) -> Vec<String> {
+        let mut reasons = Vec::new();
+        if late_peers.is_none() {
+            reasons
+                .push("this node is starting or stopping, and may lack the counts of its peers".to_owned());
+        }
+        let late = late_peers
+            .into_iter()
+            .flatten()
+            .filter(|peer| self.cluster.may_lack_hits_of(peer, window));
+        let late = Vec::from_iter(late.map(|peer| peer.node.to_string()));
+        if !late.is_empty() {
+            reasons.push(format!(
+                "the latest counts of {} have not arrived: such a node is starting, unreachable or not upgraded; export again",
+                join_names(late.into_iter())
+            ));
+        }
+        let splits = problems.iter().filter(|problem| match problem {
+            Problem::Alone { .. } => self.cluster.complete_at() < window.end,
+            Problem::GossipRejected { .. } | Problem::DuplicateNodeId | Problem::NodeIdReused { .. } => true,
+            _ => false,
+        });
+        reasons.extend(splits.map(|problem| problem.finding("this node").problem));
+        reasons
     }
 
     /// Exchanges the usage history with the peers, and returns the peers whose counts have not arrived. Returns `None` if this
@@ -112,6 +138,8 @@ impl NodeParts {
             return None;
         }
         self.record_meter_ids();
+        self.cluster
+            .record_cluster_size(self.monitor.is_cluster_complete());
         self.cluster.exchange_coverage_history(for_report).await.ok()
     }
 }

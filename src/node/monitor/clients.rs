@@ -11,6 +11,7 @@ use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::{Problem, join_names};
 
 use super::{Monitor, PROBLEM_REPORT_INTERVAL};
+use crate::peers::NodeState;
 
 impl Monitor {
     /// Returns this node's reply to the survey `question`.
@@ -27,6 +28,21 @@ impl Monitor {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .since(start.minus(PROBLEM_REPORT_INTERVAL))
+    }
+
+    /// Returns whether the cluster has `sync.min_replicas` live nodes, and this node is not cut off from the listed ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_cluster_complete(&self) -> bool {
+        let cluster = self.cluster_state();
+        let peer_count = cluster
+            .peers
+            .iter()
+            .filter(|peer| peer.state != NodeState::Dead)
+            .count();
+        let may_be_cut_off =
+            cluster.is_node_isolated || peer_count == 0 && !cluster.unresolved_discovery_names.is_empty();
+        self.expected.shortfall(1 + peer_count) == 0 && !may_be_cut_off
     }
 
     /// Returns the gap in the usage of `window` while the cluster is below `sync.min_replicas`, and listed nodes are missing. The
