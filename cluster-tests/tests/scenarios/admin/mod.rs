@@ -9,6 +9,7 @@
 //! - `rankings`: the most used limits and the denials, after restarts and without a gossip key.
 //! - `usage_reports`: usage reports.
 //! - `usage_reports_generated`: usage reports under generated schedules.
+//! - `usage_reports_finished`: the report of a finished period under generated later events.
 //! - `several_readings`: the bills and counts of requests that select several plans or keys.
 //! - `former_keys`: bans and client limits under the keys of an earlier release.
 //! - `redaction`: no secrets in any output.
@@ -24,4 +25,5 @@ mod several_readings;
 mod status;
 mod sync_mode;
 mod usage_reports;
+mod usage_reports_finished;
 mod usage_reports_generated;

@@ -1,5 +1,6 @@
 //! Nodes start, stop and restart without losing requests or counts.
 //!
+//! - `starts`: starts that are paused, lose datagrams, or end early.
 //! - `shutdown`: graceful shutdown.
 //! - `rolling_update`: counts and readiness during an update.
 //! - `restarts`: repeated restarts under load.
@@ -13,3 +14,4 @@ mod restarts;
 mod rolling_update;
 pub(crate) mod shutdown;
 mod snapshot;
+mod starts;
