@@ -303,7 +303,7 @@ impl GossipThread {
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
         let mut driver = Driver {
             pending_flush_ticket: None,
-            resume_sending_at: None,
+            blocked_frame: None,
             replication,
             escrow,
             client_sync_driver: clients,

@@ -14,8 +14,8 @@ use weir_config::SNAPSHOT_WINDOW_MIN;
 use weir_core::Now;
 use weir_core::bounded::{EscrowStatus, ForgetError};
 use weir_core::clients::{ClientSync, PeerReply, SurveyQuery, SyncContext};
-use weir_core::gossip::Replication;
 use weir_core::gossip::codec::DeltaRow;
+use weir_core::gossip::{Replication, Transmit};
 use weir_core::lease::LeaseHealth;
 use weir_core::membership::ClusterView;
 use weir_core::readiness::Readiness;
@@ -85,8 +85,8 @@ pub(crate) struct Driver {
     pub(crate) receiver: Receiver,
     pub(crate) postponed_frames: VecDeque<Vec<u8>>,
     pub(crate) sender: Sender,
-    /// When to continue sending after the send buffer was full.
-    pub(crate) resume_sending_at: Option<Duration>,
+    /// The frame that found the send buffer full, and when to try it again.
+    pub(crate) blocked_frame: Option<(Transmit, Duration)>,
     pub(crate) membership_inbox: mpsc::Sender<InboxMessage>,
     pub(crate) membership_commands: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
@@ -127,7 +127,8 @@ impl Driver {
         let core = self.replication.poll_timeout();
         let escrow = self.escrow.poll_timeout().map(|at| self.clock.to_monotonic(at));
         let others = escrow.into_iter().chain(self.readiness.poll_timeout());
-        let deadline = others.chain(self.resume_sending_at).fold(core, Duration::min);
+        let retry = self.blocked_frame.as_ref().map(|(_, at)| *at);
+        let deadline = others.chain(retry).fold(core, Duration::min);
         tokio::select! {
             // `biased` avoids the cost of choosing a random branch. The order does not matter, because every wakeup runs the
             // same iteration, which checks all event sources.
@@ -190,7 +191,7 @@ impl Driver {
         let more_to_send = self.send_datagram_batch();
         // A flush is not complete while the core's outbox still holds datagrams. After this node was paused, waiting requests
         // are released only once the node has resynchronized with its peers.
-        let is_sent = !more_to_send && self.resume_sending_at.is_none();
+        let is_sent = !more_to_send && self.blocked_frame.is_none();
         let is_flushed = is_sent && !self.replication.has_due() && self.replication.is_in_touch();
         if let Some(ticket) = self.pending_flush_ticket.take_if(|_| is_flushed) {
             self.flusher.complete_flushes_through(ticket);
@@ -281,19 +282,23 @@ impl Driver {
     /// Sends a batch of the datagrams that the replication core has ready. Returns whether more can be sent at once.
     /// `weir_core::gossip` decides their content and timing.
     fn send_datagram_batch(&mut self) -> bool {
-        self.resume_sending_at.take_if(|at| *at <= self.clock.monotonic());
-        if self.resume_sending_at.is_some() {
+        let retry = self
+            .blocked_frame
+            .take_if(|(_, at)| *at <= self.clock.monotonic());
+        let mut retry = retry.map(|(transmit, _)| transmit);
+        if self.blocked_frame.is_some() {
             return false;
         }
         self.sender
             .set_suspected_addresses(self.replication.suspected_addresses());
         for _ in 0..SEND_BATCH_MAX {
-            let Some(transmit) = self.replication.poll_transmit() else {
+            let Some(mut transmit) = retry.take().or_else(|| self.replication.poll_transmit()) else {
                 return false;
             };
-            self.sender.send_frame(&transmit.to, &transmit.payload);
-            if self.sender.is_blocked() {
-                self.resume_sending_at = Some(self.clock.monotonic() + BLOCKED_SEND_DELAY);
+            let remaining = self.sender.send_frame(&transmit.to, &transmit.payload);
+            if !remaining.is_empty() {
+                transmit.to = remaining.into();
+                self.blocked_frame = Some((transmit, self.clock.monotonic() + BLOCKED_SEND_DELAY));
                 return false;
             }
         }

@@ -1,7 +1,7 @@
 //! The UDP socket of membership and replication. It encrypts all that it sends, and drops what it cannot decrypt.
 //!
-//! A send never waits: it drops the datagram if the send buffer is full. A malformed datagram is only counted. With a gossip
-//! key, replayed datagrams are rejected.
+//! A send never waits. If the send buffer is full, a frame stays with the caller, and any other datagram is dropped. A malformed
+//! datagram is only counted. With a gossip key, replayed datagrams are rejected.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket as StdUdpSocket};
@@ -155,20 +155,19 @@ impl Transport {
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        self.send(to, &datagram);
+        if !self.try_send(to, &datagram) {
+            self.counters.blocked_sends.add(1);
+        }
     }
 
     /// Sends `datagram`. Returns false if the send buffer is full.
-    fn send(&self, to: SocketAddr, datagram: &[u8]) -> bool {
+    fn try_send(&self, to: SocketAddr, datagram: &[u8]) -> bool {
         match self.socket.get_ref().send_to(datagram, self.to_socket_family(to)) {
             Ok(bytes) => {
                 self.counters.datagrams_sent.add(1);
                 self.counters.bytes_sent.add(bytes as u64);
             }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                self.counters.blocked_sends.add(1);
-                return false;
-            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
             Err(error) => {
                 self.counters.send_errors.add(1);
                 debug!(%to, %error, "failed to send gossip datagram");
@@ -197,7 +196,6 @@ pub(crate) struct Sender {
     datagram_buffer: Vec<u8>,
     message_id: u32,
     suspected_addresses: Vec<SocketAddr>,
-    is_blocked: bool,
 }
 
 impl Sender {
@@ -208,7 +206,6 @@ impl Sender {
             transport,
             datagram_buffer: Vec::new(),
             suspected_addresses: Vec::new(),
-            is_blocked: false,
         }
     }
 
@@ -221,24 +218,21 @@ impl Sender {
         self.suspected_addresses.extend(addresses);
     }
 
-    /// Returns whether the last datagram found the send buffer full.
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.is_blocked
-    }
-
     /// Sends one replication frame to every address in `to`. The frame is encrypted only once, which is safe because identical
     /// copies of a ciphertext reveal nothing more than a single copy.
-    pub(crate) fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
+    ///
+    /// Returns the addresses that remain because the send buffer is full.
+    pub(crate) fn send_frame<'a>(&mut self, to: &'a [SocketAddr], frame: &[u8]) -> &'a [SocketAddr] {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
             self.transport.counters.dropped_too_long.add(1);
             let bytes = frame.len();
             warn!(bytes, "replication frame exceeds the maximum datagram size");
-            return;
+            return &[];
         }
         self.encrypt(&[fragment::FRAME_HEADER, frame]);
-        for address in to {
-            self.send(*address, is_lease_frame(frame));
-        }
+        let may_be_probe = is_lease_frame(frame);
+        let blocked = to.iter().position(|it| !self.try_send(*it, may_be_probe));
+        &to[blocked.unwrap_or(to.len())..]
     }
 
     /// Sends one membership message, in fragments if need be.
@@ -248,7 +242,9 @@ impl Sender {
             Ok(pieces) => {
                 for (header, payload) in pieces {
                     self.encrypt(&[header.as_slice(), payload]);
-                    self.send(to, false);
+                    if !self.try_send(to, false) {
+                        self.transport.counters.blocked_sends.add(1);
+                    }
                 }
             }
             Err(error) => {
@@ -258,13 +254,14 @@ impl Sender {
         }
     }
 
-    fn send(&mut self, to: SocketAddr, may_be_probe: bool) {
+    /// Sends the encrypted datagram, or drops it if `to` has used its part of the send buffer. Returns false if the buffer is full.
+    fn try_send(&self, to: SocketAddr, may_be_probe: bool) -> bool {
         if !may_be_probe && self.suspected_addresses.contains(&to) && self.transport.is_half_full() {
             // Anti-entropy repairs the loss.
             self.transport.counters.blocked_sends.add(1);
-        } else {
-            self.is_blocked = !self.transport.send(to, &self.datagram_buffer);
+            return true;
         }
+        self.transport.try_send(to, &self.datagram_buffer)
     }
 
     fn encrypt(&mut self, parts: &[&[u8]]) {

@@ -109,7 +109,7 @@ impl Harness {
             commands,
             flusher: flusher.clone(),
             pending_flush_ticket: None,
-            resume_sending_at: None,
+            blocked_frame: None,
             clock: Clock::start(),
             readiness: Readiness::new(Duration::ZERO),
             ready,
