@@ -1,7 +1,7 @@
 //! Updates the [`CoverageHistory`] of a node from its membership and from the histories that its peers publish.
 
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use weir_core::clients::{RequestTally, family_id};
@@ -226,9 +226,11 @@ impl ClusterHandle {
         let is_new = |it: &Member| it.live && !it.is_self && !history.last_frames.contains(&it.replica);
         let is_joining = |it: &Member| is_new(it) && now.since(started_at(&it.replica)) < JOIN_TIME_MAX;
         let has_newcomer = members.iter().any(is_joining);
+        // `members` omits a process that has crashed soon after its start, for a few seconds.
+        let view = Arc::clone(&self.view.borrow());
         history
             .last_frames
-            .update(members, |member| silence_of(member, &status), clocks);
+            .update(&view.members, |member| silence_of(member, &status), clocks);
         if has_newcomer {
             history.record_last_frames(members);
         }
