@@ -2,7 +2,7 @@
 
 use cluster_tests::{DEADLINE, Hosts, wait_until};
 
-use super::{ALL, CLIENT, FIRST_TWO, THIRD};
+use super::{ALL, FIRST_TWO, THIRD};
 
 /// A small buffer lets one such peer do what takes three with the usual default of `net.core.wmem_max`.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
@@ -23,13 +23,11 @@ async fn healthy_nodes_share_one_limit_while_the_datagrams_for_a_peer_wait_for_a
     hosts.configure_network(FIRST_TWO, "ip neighbour del 10.77.0.33 dev eth0");
     let mut clients = (1..).map(|number| format!("2001:db8:{number:x}::1"));
     let mut drop_count = 0.0;
-    // Each round begins with a new drop, so the buffer is as full as that peer can make it.
-    for round in 0..3 {
+    // Each round includes a new drop, so some clients meet a buffer that is as full as that peer can make it.
+    for _ in 0..3 {
         drop_count = wait_until("datagrams are dropped", DEADLINE, async || {
             for client in clients.by_ref().take(5) {
-                for index in [0; Hosts::LIMIT as usize] {
-                    hosts.forward(index, &client).await.expect("the node responds");
-                }
+                assert_eq!(count_admitted(&hosts, &client).await, Hosts::LIMIT, "{client}");
             }
             let count = hosts.nodes[0]
                 .fetch_metric("weir_gossip_dropped_total", "send_blocked")
@@ -39,16 +37,15 @@ async fn healthy_nodes_share_one_limit_while_the_datagrams_for_a_peer_wait_for_a
                 .ok_or(format!("{count} drops"))
         })
         .await;
-        let (client, mut admitted) = (format!("{CLIENT}{round}"), 0);
-        for index in FIRST_TWO.repeat(Hosts::LIMIT as usize) {
-            admitted += u64::from(
-                hosts
-                    .forward(index, &client)
-                    .await
-                    .expect("the node responds")
-                    .is_success(),
-            );
-        }
-        assert_eq!(admitted, Hosts::LIMIT, "round {round}");
     }
+}
+
+/// Sends exactly the limit of `client` to the healthy nodes in turn, and then one more request to each.
+async fn count_admitted(hosts: &Hosts, client: &str) -> u64 {
+    let mut admitted = 0;
+    for index in FIRST_TWO.iter().cycle().take(Hosts::LIMIT as usize + 2) {
+        let response = hosts.forward(*index, client).await.expect("the node responds");
+        admitted += u64::from(response.is_success());
+    }
+    admitted
 }
