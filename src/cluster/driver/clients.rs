@@ -100,6 +100,16 @@ impl ClientSyncDriver {
             peers.filter(|member| !self.observations.load().legacy_replicas.contains(&member.replica));
         let ring = peers.map(|member| SyncPeer::new(&member.replica, member.address));
         self.client_sync.set_peers(ring.collect(), now);
+        // A process that has a successor will not answer. Waiting for it would delay the use of the other replies.
+        let is_replaced = |(asked, _): &mut (ReplicaId, SyncPeer)| {
+            let mut live = view.peers.iter();
+            live.any(|(peer, _)| peer.node == asked.node && peer != asked)
+        };
+        for survey in self.surveys.values_mut() {
+            let replaced = survey.pending_peers.extract_if(.., is_replaced);
+            let replies = replaced.map(|(replica, _)| (replica, SurveyReply::TimedOut));
+            survey.replies.extend(replies);
+        }
         self.view = view;
     }
 

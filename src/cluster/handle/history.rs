@@ -45,8 +45,8 @@ impl ClusterHandle {
         self.lock_coverage_history().complete_at()
     }
 
-    /// Returns whether `window` may lack hits of `peer`, whose latest counts have not arrived. A peer that has fallen silent
-    /// affects only the windows that its crash would.
+    /// Returns whether `window` may lack hits of `peer`, whose latest counts have not arrived. A peer that is dead or has
+    /// fallen silent affects only the windows that its crash would.
     #[must_use]
     pub fn may_lack_hits_of(&self, peer: &ReplicaId, window: Window) -> bool {
         let status = self.status();
@@ -55,7 +55,8 @@ impl ClusterHandle {
             .iter()
             .find(|it| it.replica == *peer)
             .and_then(|it| it.last_heard);
-        silence.is_none_or(|silence| silence < FAILED_PEER_SILENCE)
+        let is_live = self.view.borrow().peers.iter().any(|(live, _)| live == peer);
+        is_live && silence.is_none_or(|silence| silence < FAILED_PEER_SILENCE)
             || self.lock_coverage_history().may_have_unsent_hits(peer, window)
     }
 
