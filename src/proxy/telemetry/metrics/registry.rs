@@ -9,13 +9,13 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_auth::JwksCache;
 use weir_config::RouteConfig;
 use weir_core::UnixMillis;
-use weir_node::admission::LATENCY_BUCKETS;
+use weir_node::admission::{LATENCY_BUCKETS, WaitOutcome};
 use weir_node::{DecisionCounts, DenialStats, Sharded, ShardedMap};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problems;
 
 use super::counter::{Count, ResponseCounts, RouteAndUpstreamNames, WorkerCounters, add_all};
-use super::labels::{RefusalReason, ReloadOutcome, TransportFailure};
+use super::labels::{CacheResult, RefusalReason, ReloadOutcome, TransportFailure};
 use crate::rate_limit::metering::CostCounts;
 use crate::runtime::memory_budget::MemoryBudget;
 use crate::state::auth_health::AuthServices;
