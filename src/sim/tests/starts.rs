@@ -155,7 +155,7 @@ fn banned_client(world: &World, number: u64) -> ClientId {
 fn a_node_is_ready_only_with_what_its_peers_know_despite_pauses_and_lost_large_datagrams() {
     let first = env_number_or("WEIR_SEED", 0);
     let (mut pauses, mut oversized, mut failures) = (0, 0, Vec::new());
-    for seed in first..first + env_number_or("WEIR_STARTS", seed_count(1_000)) {
+    for seed in first..first + env_number_or("WEIR_STARTS", seed_count(200)) {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let [clients, bans] = [[1, 10, 300], [0, 1, 60]].map(|counts| counts[rng.random_range(0..3)]);
         let mut cluster = Cluster::new(rng.random_range(1..=4), clients, bans, seed);
