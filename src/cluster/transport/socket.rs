@@ -116,12 +116,12 @@ impl Transport {
         envelope: Arc<ArcSwap<DatagramCipher>>,
         datagram_bytes: usize,
     ) -> io::Result<Self> {
-        // SAFETY: the descriptor is that of the socket, which keeps it open for as long as it is watched.
+        // The deprecation concerns types that can close their descriptor early, which a socket of std cannot.
         #[expect(
-            unsafe_code,
-            reason = "tokio cannot see that a socket of std keeps its descriptor"
+            deprecated,
+            reason = "most versions of tokio before 1.53.3 lack the replacement"
         )]
-        let socket = unsafe { AsyncFd::register_with_interest(bound.socket, Interest::READABLE) };
+        let socket = AsyncFd::with_interest(bound.socket, Interest::READABLE);
         Ok(Self {
             is_ipv6: bound.address.is_ipv6(),
             socket: socket?,
