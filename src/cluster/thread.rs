@@ -20,13 +20,13 @@ use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
 use weir_core::readiness::Readiness;
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::{Now, UnixMillis};
+use weir_core::Now;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 
 use super::clock::Clock;
 use super::handle::{ClusterHandle, GossipExitResult};
-use super::history::CoverageHistory;
+use super::history::{CoverageHistory, started_at};
 use super::snapshot::{ENDED_WINDOWS_SUFFIX, Reader, SnapshotError, SnapshotStore, VerifiedSnapshot};
 use super::status::ClusterStatus;
 use crate::crypto::key_file;
@@ -254,9 +254,9 @@ impl GossipThread {
         let me = self.membership.me.clone();
         let shares = Arc::new(ShareTable::new(me.clone()));
         let replication = self.restore_replication(&limiter, &shares);
-        // All waits for peers begin here. The roster measures its own from the generation, which is in microseconds.
+        // All waits for peers begin here. The roster measures its own from the start of the process.
         let clock = Clock::start();
-        self.roster.listen += wall_clock().since(UnixMillis(me.generation.0 / 1_000));
+        self.roster.listen += wall_clock().since(started_at(&me));
         let advertise = self.membership.advertise;
         let bound = socket.address;
         let cluster_id = self.membership.cluster_id.clone();
