@@ -76,7 +76,7 @@ impl Clients<'_> {
             RowKey {
                 rule: it.id,
                 window,
-                key: self.limiter.counters().present_key(it.id, window, key),
+                key: self.limiter.counters().key_after_resets(it.id, window, key),
             }
         });
         rows.collect()
@@ -136,7 +136,7 @@ impl Clients<'_> {
             .collect();
         let mut top = BTreeMap::new();
         if !ids.is_empty() && counters.has_per_request_limits(now) {
-            counters.for_each_live(|_, row| {
+            counters.for_each_live_row(|_, row| {
                 if row.key.window.contains(now)
                     && ids.contains(&row.key.rule)
                     && let Some(limit) = self.stated_limit(&row.key)

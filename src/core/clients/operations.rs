@@ -118,7 +118,7 @@ impl<'l> Clients<'l> {
         };
         let end_of = |index: usize| {
             let windows = table.windows(index).iter();
-            let ends = windows.map(|it| counters.until(it.id, it.period.window_at(time)));
+            let ends = windows.map(|it| counters.window_expires_at(it.id, it.period.window_at(time)));
             ends.fold(time, UnixMillis::max)
         };
         let indices = table.rules.iter().map(|(index, _)| index);
@@ -184,10 +184,12 @@ impl<'l> Clients<'l> {
             .counter_id(index, state.period)
             .filter(|_| state.is_window())
             .and_then(|rule| {
-                let key = counters.present_key(rule, window, key);
+                let key = counters.key_after_resets(rule, window, key);
                 counters.view(counters.find(&RowKey { rule, window, key })?)
             });
-        row.map_or(0, |row| row.total().saturating_sub(counters.refunded(&row.key)))
+        row.map_or(0, |row| {
+            row.total().saturating_sub(counters.refunded_hits(&row.key))
+        })
     }
 
     /// Returns whether `key` has any usage or an automatic ban under the rule at `index`.
@@ -397,7 +399,7 @@ impl<'l> Clients<'l> {
         if indices.is_empty() {
             return;
         }
-        self.limiter.counters().for_each_live(|_, row| {
+        self.limiter.counters().for_each_live_row(|_, row| {
             if row.limit.is_some_and(|limit| row.total() >= limit.div_ceil(2))
                 && row.key.window.end > now.plus(REPLICATE_NAME_AFTER)
                 && self.store().profiles.len() < DENIED_CLIENT_NAMES_MAX

@@ -99,7 +99,7 @@ impl Clients<'_> {
                     current: info.tier.0,
                     previous_tier_id: info.limit,
                 },
-                expires_at_millis: self.limiter.counters().until(row.rule, window).0,
+                expires_at_millis: self.limiter.counters().window_expires_at(row.rule, window).0,
             };
             profiles.merge(profile, LOCAL_SOURCE_ID, now);
         };

@@ -269,7 +269,7 @@ impl<'a> WindowView<'a> {
         }
         let key = self.check.row_key(counters, self.window);
         let hits = u64::from(self.check.charge.hits.get());
-        if counters.refunded(&key) + hits <= self.quota.count_max {
+        if counters.refunded_hits(&key) + hits <= self.quota.count_max {
             DenialReason::InFlight
         } else {
             DenialReason::Limit

@@ -308,7 +308,7 @@ impl WindowCheck<'_> {
             return counters.gross_hits_max(&self.row_key(counters, row.window), available);
         }
         if counters.counts_of(row).total() + u64::from(self.charge.hits.get()) > LOCAL_COUNT_MAX {
-            counters.losses().add(CapacityLoss::CountSaturated, 1);
+            counters.capacity_losses().add(CapacityLoss::CountSaturated, 1);
         }
         LOCAL_COUNT_MAX
     }
@@ -361,7 +361,7 @@ impl WindowCheck<'_> {
     #[inline(never)]
     pub(crate) fn previous_usage(&self, counters: &Counters, window: Window, mode: SyncMode) -> WindowUsage {
         let entry = self.entry;
-        if counters.resets(entry.id, window, self.charge.key) > 0 {
+        if counters.reset_count(entry.id, window, self.charge.key) > 0 {
             return WindowUsage::default();
         }
         let key = self.main_row_key_hash(counters, entry.period.window_before(window));
@@ -401,7 +401,7 @@ impl WindowCheck<'_> {
     /// Returns the key of the limit's own row in `window`.
     #[inline]
     pub(crate) fn main_row_key_hash(&self, counters: &Counters, window: Window) -> KeyHash {
-        counters.present_key(self.entry.id, window, self.charge.key)
+        counters.key_after_resets(self.entry.id, window, self.charge.key)
     }
 
     #[inline]

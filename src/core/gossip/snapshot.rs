@@ -33,7 +33,7 @@ pub(crate) fn export_rows(
     now: UnixMillis,
 ) -> (Vec<DeltaRow>, Option<u32>) {
     let mut rows = Vec::new();
-    let next = parts.counters.for_live_in(from, slots, |row, view| {
+    let next = parts.counters.visit_slot_range(from, slots, |row, view| {
         let window = view.key.window;
         let is_short = Duration::from_millis(window.end.0 - window.start.0) < min_length;
         // Reset rows are included, because they are needed to find the rows of a client that was reset.

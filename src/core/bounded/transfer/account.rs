@@ -20,8 +20,8 @@ impl TokenAccount for RowAccount<'_> {
         // A concurrent decision must not count the granted tokens as admitted hits. The caller then recomputes the peers' hits.
         if let Some(view) = self.counters.view(self.row) {
             self.counters
-                .replace_peers_less(self.row, view.peers, view.outstanding + hits);
+                .set_net_peer_hits(self.row, view.peers, view.outstanding + hits);
         }
-        self.counters.take_rights(self.row, hits).unwrap_or(0)
+        self.counters.take_tokens_for_grant(self.row, hits).unwrap_or(0)
     }
 }

@@ -182,7 +182,7 @@ impl TokenTransfers {
         let counters = context.counters;
         if self.holdings.joined_mid_window(start) {
             // Not in slices, because no row may get tokens before its deduction. Such a node has started without peers.
-            counters.reassess(start, |row, view| {
+            counters.apply_shares(start, |row, view| {
                 self.deduct_departed_hits(context, row, view);
                 self.allowance(context, row, view)
             });
@@ -220,7 +220,7 @@ impl TokenTransfers {
             .map(|(consumed, departed)| transfers.grant_retroactively(departed, consumed))
             .fold(0, u64::saturating_add);
         if covered > 0 {
-            context.counters.consume(row, covered);
+            context.counters.consume_tokens(row, covered);
             self.recompute_peer_hits(context, row);
         }
     }
@@ -336,12 +336,12 @@ impl TokenTransfers {
         };
         if context.counters.is_max_register(row) {
             let counts = state.counts.peers().iter().map(|peer| peer.count());
-            return context.counters.store_peers(row, counts.max().unwrap_or(0));
+            return context.counters.store_peer_hits(row, counts.max().unwrap_or(0));
         }
         let sum = state.counts.sum();
         let transfers = self.rows.get(&row);
         let Some((transfers, view)) = transfers.zip(context.counters.view(row)) else {
-            return context.counters.store_peers(row, sum);
+            return context.counters.store_peer_hits(row, sum);
         };
         let given = transfers.total_granted();
         context.counters.granted_tokens().set(row, given);
@@ -350,10 +350,10 @@ impl TokenTransfers {
             let gone = limit.saturating_sub(view.allowance.max(view.own));
             let shown = sum.saturating_sub(given).max(gone);
             shortfalls.set_admitted_hits(row, transfers.admitted_hits(view.own, sum));
-            context.counters.replace_peers(row, shown);
+            context.counters.set_peer_hits(row, shown);
         } else {
             // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
-            context.counters.replace_peers_less(row, sum, given);
+            context.counters.set_net_peer_hits(row, sum, given);
             shortfalls.clear_admitted_hits(row);
         }
     }
@@ -364,7 +364,7 @@ impl TokenTransfers {
         if to <= view.allowance {
             return view.rights();
         }
-        context.counters.raise_and_wake(row, view.allowance, to);
+        context.counters.raise_allowance_and_wake(row, view.allowance, to);
         let left = to.saturating_sub(view.own);
         // A woken request spends the tokens at once. Its demand would then take further ones from the waiting requests of peers.
         if let Some(transfers) = self.rows.get_mut(&row) {

@@ -254,7 +254,7 @@ impl Limiter {
         let extras: HashMap<_, _> = extras.collect();
         let mut bans = Vec::new();
         if !extras.is_empty() && self.counters.ban_length_classes().is_any_in_use(now) {
-            self.counters.for_each_live(|_, view| {
+            self.counters.for_each_live_row(|_, view| {
                 let RowKey { rule, window, key } = view.key;
                 if let Some(&(rule, extra)) = extras.get(&rule)
                     && let Some(registers) = extra.ban_registers(&self.counters, key)

@@ -149,7 +149,7 @@ impl Limiter {
             return Err(ResetError::NoRule);
         }
         let reset = self.counters.record_resets(&rows, now);
-        reset.map_err(|_| ResetError::TooMany(self.counters.live_resets()))?;
+        reset.map_err(|_| ResetError::TooMany(self.counters.active_reset_count()))?;
         if let Some(extra) = extra {
             self.reset_non_window_limits(extra, key, now);
         }

@@ -75,7 +75,7 @@ impl Limiter {
                 }
                 Adjustment::Refund(_) if mode == SyncMode::Bounded || !entry.has_refunds => None,
                 Adjustment::Refund(hits) => {
-                    let refunded = counters.refunded(&row);
+                    let refunded = counters.refunded_hits(&row);
                     let hits = hits.min(counters.counts_of(&row).total_in(mode).saturating_sub(refunded));
                     let refunds = row.companion(CompanionKind::Refunds);
                     (hits > 0 && counters.add(&refunds, hits, now).is_some()).then_some(refunds)

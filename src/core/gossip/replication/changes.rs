@@ -98,11 +98,12 @@ impl Replication {
                 break;
             };
             self.push_queue.held_back_from =
-                self.counters.for_live_in(from, RELEASE_BATCH_SLOTS, |row, view| {
-                    if view.replicated && view.own > view.published && now.wall < view.until {
-                        released.push(row);
-                    }
-                });
+                self.counters
+                    .visit_slot_range(from, RELEASE_BATCH_SLOTS, |row, view| {
+                        if view.replicated && view.own > view.published && now.wall < view.until {
+                            released.push(row);
+                        }
+                    });
         }
         for row in released {
             self.push_queue
@@ -124,7 +125,7 @@ impl Replication {
         self.leases.handle_pool_changes(&self.counters, now);
         let mut rows = Vec::new();
         for taken in 1..=SLICE_ROWS {
-            let Some(shortfall) = self.counters.take_wanted() else {
+            let Some(shortfall) = self.counters.pop_token_shortfall() else {
                 break;
             };
             self.has_unfinished_work |= taken == SLICE_ROWS;
@@ -169,7 +170,7 @@ impl Replication {
             return self.push_queue.enqueue(row, urgency, &mut self.rows);
         }
         let context = PushUrgencyInputs {
-            total_hits: self.counters.weight(view, now.wall),
+            total_hits: self.counters.weighted_hits(view, now.wall),
             replica_count: self.replicas(),
             has_peers: self.origins.has_peers(),
             has_granted_tokens: view.bounded && self.transfers.has_granted(row),
@@ -241,7 +242,7 @@ impl Replication {
             let parent = self.counters.find(&self.counters.parent_row(&view.key)?)?;
             let parent = self.counters.view(parent)?;
             let unsent = view.own - view.published;
-            let used = self.counters.weight(&parent, now.wall);
+            let used = self.counters.weighted_hits(&parent, now.wall);
             let change = RowChange::from_refunds(unsent, used, parent.limit?, self.replicas());
             Some(change.urgency(self.config.significance) == PushUrgency::Now)
         };
@@ -267,10 +268,10 @@ impl Replication {
         let Some(limit) = view.limit.filter(|_| view.slides()) else {
             return;
         };
-        if self.counters.weight(view, now.wall) < limit / 2 {
+        if self.counters.weighted_hits(view, now.wall) < limit / 2 {
             return;
         }
-        let Some(row) = self.counters.find_previous(&view.key) else {
+        let Some(row) = self.counters.find_previous_window_row(&view.key) else {
             return;
         };
         let previous = self.counters.view(row).filter(|previous| previous.replicated);

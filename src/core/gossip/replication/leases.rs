@@ -85,6 +85,6 @@ impl Replication {
     /// Returns whether the window of `key` is current or starts soon, so that requests can be counted in it.
     fn is_active_window(&self, key: &RowKey, now: Now) -> bool {
         key.window.start <= now.wall.plus(self.config.max_clock_skew)
-            && now.wall < self.counters.until(key.rule, key.window)
+            && now.wall < self.counters.window_expires_at(key.rule, key.window)
     }
 }

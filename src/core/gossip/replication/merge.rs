@@ -95,8 +95,8 @@ impl Replication {
         let window = row.key.window;
         let ended_by = now.wall.minus(self.config.grace);
         if window.end <= ended_by {
-            let until = self.counters.until(row.key.rule, window);
-            if until <= ended_by && !self.counters.keeps_ended(until) {
+            let until = self.counters.window_expires_at(row.key.rule, window);
+            if until <= ended_by && !self.counters.is_window_retained(until) {
                 return None;
             }
         }
@@ -174,7 +174,7 @@ impl Replication {
     pub(super) fn find_or_insert_row(&mut self, key: &RowKey, now: Now) -> Option<RowRef> {
         let row = self.counters.find_or_insert(key, now.wall).ok()?;
         if self.rows.get(row).is_none() {
-            self.track_row(row, self.counters.until(key.rule, key.window));
+            self.track_row(row, self.counters.window_expires_at(key.rule, key.window));
         }
         Some(row)
     }
@@ -192,7 +192,7 @@ impl Replication {
         if let Some(origin) = self.origins.get_mut(sender.unwrap_or(log)) {
             origin.record_rejected_row();
         }
-        let until = self.counters.until(row.key.rule, row.key.window);
+        let until = self.counters.window_expires_at(row.key.rule, row.key.window);
         if until > now.wall {
             self.logs
                 .get_mut(log)

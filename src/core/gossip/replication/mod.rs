@@ -247,7 +247,7 @@ impl Replication {
         let has_peers = self.origins.has_peers();
         let mut turn = self.clock_monitor.poll(self.config.grace, now);
         if let Some(ends) = turn.row_retention_change {
-            self.counters.keep_ended(ends);
+            self.counters.retain_ended_windows(ends);
         }
         let status = GossipStatus {
             has_peers,

@@ -136,7 +136,7 @@ impl Replication {
 
     fn append_to_log(&mut self, row: RowRef, view: &RowView) {
         if let Some(state) = self.rows.get_mut(row) {
-            self.counters.store_published(row, view.own);
+            self.counters.store_published_hits(row, view.own);
             state.set_local_version(self.logs.get_mut(LOCAL).append(row, LOCAL));
             self.stats.rows_released += 1;
         }

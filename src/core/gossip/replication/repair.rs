@@ -248,7 +248,7 @@ impl Replication {
 
     /// Causes the rejected rows in the logs of `owners` to be resent once the table has space for them.
     pub(super) fn retry_rejected_rows(&mut self, owners: &[OriginIndex], now: Now) {
-        let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
+        let has_room = self.counters.live_row_count() < self.counters.capacity() / 8 * 7;
         for (log, pending) in self.logs.repair_holes(owners, has_room, now) {
             self.add_unlogged_row(log, pending);
         }

@@ -36,8 +36,8 @@ impl Replication {
 
     fn restore_row(&mut self, row: &DeltaRow, now: Now) -> bool {
         let window = row.key.window;
-        let until = self.counters.until(row.key.rule, window);
-        let is_over = until <= now.wall && !self.counters.keeps_ended(until);
+        let until = self.counters.window_expires_at(row.key.rule, window);
+        let is_over = until <= now.wall && !self.counters.is_window_retained(until);
         if is_over || window.start > now.wall.plus(self.config.max_clock_skew) {
             return false;
         }
@@ -45,13 +45,13 @@ impl Replication {
             return false;
         };
         let Some(subject) = &row.subject else {
-            self.counters.restore_own(found, row.count);
+            self.counters.restore_local_count(found, row.count);
             // The requests of the previous process have ended, so their holds are refunded.
             if row.key.rule.companion_row_kind() == Some(CompanionKind::HeldHits)
                 && let Some(refunds) =
                     self.find_or_insert_row(&row.key.companion(CompanionKind::Refunds), now)
             {
-                self.counters.restore_own(refunds, row.count);
+                self.counters.restore_local_count(refunds, row.count);
             }
             return true;
         };

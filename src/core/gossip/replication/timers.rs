@@ -41,7 +41,7 @@ impl Replication {
         for forgotten in origins.remove_expired(&maintained, now.monotonic, last_delta_at) {
             self.logs.forget(forgotten);
         }
-        let losses = self.counters.losses();
+        let losses = self.counters.capacity_losses();
         losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored_count());
         losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped_count());
         self.transfers.prune_inherited_replicas(&self.origins);
@@ -91,14 +91,14 @@ impl Replication {
     /// whether more remain.
     pub(super) fn sweep_ended_rows(&mut self, now: Now) -> bool {
         let expired = now.wall.minus(self.config.grace);
-        self.counters.note_time(now.wall);
+        self.counters.record_time(now.wall);
         for row in self.rows.take_ended_rows(now.wall, SLICE_ROWS) {
             if let Some(view) = self.counters.view(row) {
                 self.queue_unsent_hits(row, &view, now);
             }
         }
         let counters = Arc::clone(&self.counters);
-        let is_retained = |end| counters.keeps_ended(end);
+        let is_retained = |end| counters.is_window_retained(end);
         // All nodes sweep at once, so a sweep speeds up only to stay ahead of new rows.
         let rows_max = (2 * self.rows.take_new_row_count(SLICE_ROWS / 2)).max(SLICE_ROWS / 4);
         for row in self.rows.next_expired_rows(expired, is_retained, rows_max) {
@@ -114,7 +114,7 @@ impl Replication {
             {
                 self.audit.audit_row(&view, policy);
             }
-            self.counters.forget(row);
+            self.counters.remove_row(row);
         }
         self.drop_future_rows(now);
         let has_more = self.rows.has_rows_to_sweep(now.wall, expired, is_retained);
@@ -139,7 +139,7 @@ impl Replication {
                 })
         });
         for row in future {
-            if self.counters.forget_early(row) {
+            if self.counters.remove_future_row(row) {
                 self.drop_row(row);
             }
         }

@@ -108,7 +108,7 @@ impl Leases {
             return;
         }
         let mut levels = BTreeMap::new();
-        counters.for_each_live(|_, row| {
+        counters.for_each_live_row(|_, row| {
             if let Some((key, bucket)) = self.pools.bucket_shapes.bucket_of_level_row(&row.key) {
                 levels.extend(lead_of(&row).map(|lead| (key, (bucket, lead))));
             }

@@ -174,7 +174,7 @@ impl Bucket {
     /// Returns the keys that have a level register. Scans the counter table.
     fn saved_keys(self, counters: &Counters) -> BTreeSet<KeyHash> {
         let (levels, mut keys) = (self.id.companion(CompanionKind::BucketLevel), BTreeSet::new());
-        counters.for_each_live(|_, view| keys.extend((view.key.rule == levels).then_some(view.key.key)));
+        counters.for_each_live_row(|_, view| keys.extend((view.key.rule == levels).then_some(view.key.key)));
         keys
     }
 
