@@ -22,6 +22,10 @@ keepDeployment: null
 # Listen on IPv6 as well as IPv4. Required for IPv6-only and IPv6-first pods. Does not change addresses set in `config`.
 ipv6: false
 
+# Let OpenShift assign the user and group IDs of all pods, as its restricted profile requires. Otherwise they are 65532. If unset,
+# the chart detects OpenShift by its API, which `helm template` cannot do.
+openshift: null
+
 # Weir configuration; accepts any key in docs/configuration.md. Rules, routes and upstreams are hot reloaded within about a
 # minute. Changing a key that requires a restart triggers a rolling update.
 config:

@@ -31,8 +31,8 @@ OWNED = {"meta.helm.sh/release-name": "weir", "meta.helm.sh/release-namespace": 
 class Cluster:
     """Has the objects of the release `weir` that it was given."""
 
-    def __init__(self, objects: Objects):
-        self._answers = _discovery()
+    def __init__(self, objects: Objects, added_resources: dict[str, dict[str, str]] | None = None):
+        self._answers = _discovery(RESOURCES | (added_resources or {}))
         secrets = {"apiVersion": "v1", "kind": "SecretList", "items": of_kind(objects, "Secret")}
         self._answers[f"/api/v1/namespaces/{NAMESPACE}/secrets"] = secrets
         for found in objects:
@@ -86,9 +86,9 @@ def _root(group: str) -> str:
     return f"/api/{group}" if "/" not in group else f"/apis/{group}"
 
 
-def _discovery() -> dict[str, Any]:
+def _discovery(known: dict[str, dict[str, str]]) -> dict[str, Any]:
     """By path, what Helm asks before it asks for objects: groups, kinds, and whether the server checks fields."""
-    documents = {_root(group)[1:]: {"serverRelativeURL": f"/openapi/v3{_root(group)}"} for group in RESOURCES}
+    documents = {_root(group)[1:]: {"serverRelativeURL": f"/openapi/v3{_root(group)}"} for group in known}
     groups: list[dict[str, Any]] = []
     answers: dict[str, Any] = {
         "/version": {"major": "1", "minor": "37", "gitVersion": "v1.37.0"},
@@ -96,7 +96,7 @@ def _discovery() -> dict[str, Any]:
         "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups},
         "/openapi/v3": {"paths": documents},
     }
-    for group, kinds in RESOURCES.items():
+    for group, kinds in known.items():
         name, _, version = group.rpartition("/")
         if name:
             only = {"groupVersion": group, "version": version}

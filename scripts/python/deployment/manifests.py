@@ -20,7 +20,7 @@ import yaml
 from conformance.report import Report
 from processes import root
 
-from . import agreement, alerts, gateway, instructions, persistence, releases
+from . import agreement, alerts, gateway, instructions, openshift, persistence, releases
 from .objects import CHART, DEPLOY, NAMESPACE, Objects, chart, gateways, kustomize, of_kind, parse
 from .rules import RULES
 
@@ -65,6 +65,7 @@ def run(report: Report) -> None:
     _check_chart(report)
     releases.check(report)
     persistence.check(report)
+    openshift.check(report)
     instructions.check(report, everything)
     _check_ipv6(report, everything["component ipv6"])
     _check_ratelimit(report, everything["component ratelimit"])

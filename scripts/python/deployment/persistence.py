@@ -106,7 +106,7 @@ def _check_reused_values(report: Report) -> None:
     with tempfile.TemporaryDirectory() as directory:
         old = Path(shutil.copytree(CHART, directory, dirs_exist_ok=True))
         defaults = yaml.safe_load((old / "values.yaml").read_text())
-        del defaults["persistence"], defaults["forwardAuth"], defaults["autoscaling"]["behavior"]
+        del defaults["persistence"], defaults["forwardAuth"], defaults["openshift"], defaults["autoscaling"]["behavior"]
         (old / "values.yaml").write_text(yaml.safe_dump(defaults))
         for values in ({"autoscaling": {"enabled": True}}, ENABLED):
             found = agreement.differences(

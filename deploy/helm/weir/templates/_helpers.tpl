@@ -179,3 +179,9 @@ bounded mode replaces the Deployment with a StatefulSet. Doing this in one step 
   valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: ratelimit-token}}
 {{- end }}
 {{- end -}}
+
+{{/* Not empty if pods name their user and groups. OpenShift assigns them, and its restricted profile rejects other IDs. */}}
+{{- define "weir.namesIds" -}}
+{{- $detected := .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- if not (kindIs "bool" .Values.openshift | ternary .Values.openshift $detected) }}true{{ end -}}
+{{- end -}}

@@ -21,8 +21,10 @@ restartPolicy: Never
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
+  {{- if include "weir.namesIds" . }}
   runAsUser: 65532
   runAsGroup: 65532
+  {{- end }}
   seccompProfile: {type: RuntimeDefault}
 {{- $settings := dict "imagePullSecrets" .Values.image.pullSecrets "affinity" (pick (.Values.affinity | default dict) "nodeAffinity") }}
 {{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" | merge $settings }}

@@ -178,11 +178,15 @@ spec:
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
+        {{- if include "weir.namesIds" . }}
         runAsUser: 65532
         runAsGroup: 65532
+        {{- end }}
         {{- if and $persistent $stateful }}
         # Makes a new volume writable, without changing the mode of existing files at each start.
+        {{- if include "weir.namesIds" . }}
         fsGroup: 65532
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         {{- end }}
         seccompProfile: {type: RuntimeDefault}

@@ -44,7 +44,9 @@ spec:
   automountServiceAccountToken: false
   securityContext:
     runAsNonRoot: true
+    {{- if include "weir.namesIds" . }}
     runAsUser: 65532
+    {{- end }}
     seccompProfile: {type: RuntimeDefault}
 {{- if and .Values.networkPolicy.enabled (not .Values.test.image) }}
 ---
