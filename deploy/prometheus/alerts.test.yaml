@@ -299,3 +299,47 @@ tests:
               summary: Certificate a.pem expires in 14m 0s
               description: Renew the certificate and replace its files. No restart is needed.
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weircertificateends
+
+  - name: urgent findings fire only if they last
+    interval: 1m
+    input_series:
+      - series: weir_problems{job="weir", instance="a", code="kubernetes-stalled"}
+        values: 1x10
+      - series: weir_problems{job="weir", instance="recovers", code="kubernetes-stalled"}
+        values: 1 1 stale
+      - series: weir_problems{job="weir", instance="a", code="connections-full"}
+        values: 1x10
+      - series: weir_problems{job="weir", instance="recovers", code="connections-full"}
+        values: 1 1 stale
+      - series: weir_problems{job="weir", instance="a", code="signing-keys-missing"}
+        values: 1x10
+      - series: weir_problems{job="weir", instance="recovers", code="signing-keys-missing"}
+        values: 1 1 stale
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WeirKubernetesStalled, exp_alerts: []}
+      - eval_time: 6m
+        alertname: WeirKubernetesStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a, code: kubernetes-stalled}
+            exp_annotations:
+              summary: a does not apply changes of Kubernetes routes
+              description: "The previous routes of the affected namespaces are served, and deleted ones return 503. The log shows why policies cannot be listed."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesstalled
+      - {eval_time: 4m, alertname: WeirConnectionsFull, exp_alerts: []}
+      - eval_time: 6m
+        alertname: WeirConnectionsFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a, code: connections-full}
+            exp_annotations:
+              summary: a has reached its connection limit
+              description: "New clients wait for a connection. Raise `proxy.connections_max` and restart, or add nodes."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirconnectionsfull
+      - {eval_time: 4m, alertname: WeirUrgentFinding, exp_alerts: []}
+      - eval_time: 6m
+        alertname: WeirUrgentFinding
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a, code: signing-keys-missing}
+            exp_annotations:
+              summary: a reports signing-keys-missing
+              description: "Limits or authentication do not work as configured. `weir status` gives the cause and the remedy."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirurgentfinding

@@ -105,6 +105,15 @@ groups:
           description: "Changes are not applied, and new pods stay unready or close the affected routes. `weir status` names the resource types."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesforbidden
 
+      - alert: WeirKubernetesStalled
+        expr: weir_problems{job="weir", code="kubernetes-stalled"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not apply changes of Kubernetes routes"
+          description: "The previous routes of the affected namespaces are served, and deleted ones return 503. The log shows why policies cannot be listed."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesstalled
+
       - alert: WeirReloadRefused
         expr: weir_config_last_reload_successful{job="weir"} == 0
         # During a rollout, old pods reject a file that requires a restart until they are replaced.
@@ -198,6 +207,25 @@ groups:
           summary: "{{ $labels.instance }} is near its memory budget"
           description: "It rejects requests with 503, or closes connections. Increase the memory limit or `proxy.memory_bytes_max`, or add nodes."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmemorypressure
+
+      - alert: WeirConnectionsFull
+        expr: weir_problems{job="weir", code="connections-full"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has reached its connection limit"
+          description: "New clients wait for a connection. Raise `proxy.connections_max` and restart, or add nodes."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirconnectionsfull
+
+      # The urgent findings that no other alert covers.
+      - alert: WeirUrgentFinding
+        expr: weir_problems{job="weir", code=~"allowance-lost|check-without-key|client-limits-not-enforced|concurrency-not-enforced|count-saturated|no-allowance|no-configuration|peers-ignore-clients|send-queue-full|signing-keys-missing|too-many-members|too-many-replicas|too-many-windows"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }}"
+          description: "Limits or authentication do not work as configured. `weir status` gives the cause and the remedy."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirurgentfinding
 
       - alert: WeirForeignGossip
         expr: sum by (namespace, service) (rate(weir_gossip_dropped_total{job="weir", reason=~"too_short|unknown_version|protection_mismatch|unknown_key|bad_tag|wrong_cluster"}[5m])) > 0.2

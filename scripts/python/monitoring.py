@@ -44,14 +44,17 @@ UNIT_TESTED = {
     "WeirAbsent",
     "WeirBansDropped",
     "WeirBurstProtectionDegraded",
+    "WeirConnectionsFull",
     "WeirCredentialsDiffer",
     "WeirKeysOverflow",
     "WeirKubernetesForbidden",
+    "WeirKubernetesStalled",
     "WeirLeaseTimeouts",
     "WeirMemoryPressure",
     "WeirPolicyNotEnforced",
     "WeirSnapshotFails",
     "WeirSnapshotUnreadable",
+    "WeirUrgentFinding",
 }
 # This alert compares with an earlier hour, so it must not fire on a new Prometheus. alerts.test.yaml makes it fire.
 NEEDS_HISTORY = {"WeirDeniesMore"}

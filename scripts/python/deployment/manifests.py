@@ -70,6 +70,7 @@ def run(report: Report) -> None:
     _check_ipv6(report, everything["component ipv6"])
     _check_ratelimit(report, everything["component ratelimit"])
     report.equal("alerts select the gateways, and no two clusters at once", list(alerts.problems()), [])
+    report.equal("each urgent finding has an alert", alerts.findings_without_alert(), [])
     _check_security(report, everything)
     _check_dockerfiles(report)
 
