@@ -14,6 +14,11 @@ pub struct ExtraRouteAndConsumerSettings {
     /// The hostnames of the Gateway listeners that share an HTTPS port, by the name of that port's listener. `*` matches any
     /// host. A configuration file has none.
     pub listener_hostnames: BTreeMap<String, BTreeSet<String>>,
+    /// The groups of each route that is confined, by name. It takes a request only from a route in one of these groups. A
+    /// configuration file has none.
+    pub confined_routes: BTreeMap<String, BTreeSet<String>>,
+    /// The groups of the other routes, by name. The empty name stands for the requests without a route.
+    pub route_groups: BTreeMap<String, BTreeSet<String>>,
     /// The access controls in `all_routes`, if the node also has routes from Kubernetes, to which they do not apply.
     pub default_access_keys: Vec<&'static str>,
     /// The number of routes at the end of `routes` that do not come from the file.

@@ -37,6 +37,9 @@ impl Config {
         self.add_consumers(&others.consumers, others.consumer_groups, expiries);
         let hostnames = others.extensions.listener_hostnames;
         self.extensions.listener_hostnames.extend(hostnames);
+        let (confined, groups) = (others.extensions.confined_routes, others.extensions.route_groups);
+        self.extensions.confined_routes.extend(confined);
+        self.extensions.route_groups.extend(groups);
         Ok(self)
     }
 

@@ -68,7 +68,7 @@ impl LookupTables {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             consumers: ConsumerIndex::with_key_expiries(&config.consumers, &config.extensions.key_expiries),
-            router: Router::for_listeners(&config.routes, &config.listen),
+            router: Router::for_listeners(&config.routes, &config.listen).with_confined_routes(config),
             paths: PathIndex::new(config),
         }
     }

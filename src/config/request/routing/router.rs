@@ -10,15 +10,17 @@
 //! A request that no route of its host matches falls through to the next wildcard, and finally to the routes for any host. Each
 //! priority is ranked separately, before all lower priorities.
 //!
+//! A confined route ranks like any other, but is skipped unless it shares a group with the route that would match without it.
+//!
 //! Each listener has an index of only the matches that apply to it. The entries of routes that apply to every listener are
 //! shared.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
+use crate::{Config, HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 use http::HeaderName;
 use smallvec::{SmallVec, smallvec};
 
@@ -36,6 +38,10 @@ pub struct Router {
     is_folded: bool,
     /// The route index for each listener, in configuration order. Listeners with the same routes share one route index.
     routes_by_listener: Vec<Arc<ListenerRoutes>>,
+    /// The groups of the confined routes, by route index.
+    confined_routes: BTreeMap<usize, BTreeSet<String>>,
+    /// The groups of the other routes, by route index, and of the requests without a route.
+    route_groups: BTreeMap<Option<usize>, BTreeSet<String>>,
 }
 
 /// The route matches of one listener, grouped by priority, highest first.
@@ -130,7 +136,60 @@ impl Router {
             routes_by_listener: listeners.iter().map(index).collect(),
             is_folded: candidates.iter().any(|it| it.written_path.is_some()),
             candidates,
+            confined_routes: BTreeMap::new(),
+            route_groups: BTreeMap::new(),
         }
+    }
+
+    /// Confines the routes that `config`, the source of this router, marks as confined.
+    #[must_use]
+    pub fn with_confined_routes(mut self, config: &Config) -> Self {
+        let (confined, groups) = (
+            &config.extensions.confined_routes,
+            &config.extensions.route_groups,
+        );
+        let names = config.routes.iter().map(|route| &*route.name).enumerate();
+        self.confined_routes = (names.clone())
+            .filter_map(|(index, name)| Some((index, confined.get(name)?.clone())))
+            .collect();
+        let names = names.map(|(index, name)| (Some(index), name)).chain([(None, "")]);
+        self.route_groups = names
+            .filter_map(|(index, name)| Some((index, groups.get(name)?.clone())))
+            .collect();
+        self
+    }
+
+    /// Returns whether `candidate` may take `request`. `rival` caches the best route for it that is not confined.
+    #[inline]
+    fn may_take(
+        &self,
+        candidate: &MatchCandidate,
+        request: &MatchInput<'_>,
+        rival: &OnceCell<Option<usize>>,
+    ) -> bool {
+        self.confined_routes.is_empty() || self.is_within_groups(candidate.route, request, rival)
+    }
+
+    #[cold]
+    fn is_within_groups(
+        &self,
+        route: usize,
+        request: &MatchInput<'_>,
+        rival: &OnceCell<Option<usize>>,
+    ) -> bool {
+        let Some(groups) = self.confined_routes.get(&route) else {
+            return true;
+        };
+        let rival = rival.get_or_init(|| {
+            let found = self.find_first(request, |index| {
+                let other = &self.candidates[index];
+                !self.confined_routes.contains_key(&other.route) && other.matches(request)
+            });
+            found.map(|other| other.route)
+        });
+        self.route_groups
+            .get(rival)
+            .is_some_and(|others| !others.is_disjoint(groups))
     }
 
     /// Returns the route that matches `request`.
@@ -150,9 +209,10 @@ impl Router {
         request: &MatchInput<'_>,
         is_eligible: impl Fn(&MatchCandidate) -> bool,
     ) -> Option<&MatchCandidate> {
+        let rival = OnceCell::new();
         self.find_first(request, |index| {
             let candidate = &self.candidates[index];
-            is_eligible(candidate) && candidate.matches(request)
+            is_eligible(candidate) && candidate.matches(request) && self.may_take(candidate, request, &rival)
         })
     }
 
@@ -163,10 +223,10 @@ impl Router {
         request: &MatchInput<'_>,
         is_unknown: impl Fn(&HeaderName) -> bool + Copy,
     ) -> Vec<&MatchCandidate> {
-        let found = RefCell::new(Vec::new());
+        let (found, rival) = (RefCell::new(Vec::new()), OnceCell::new());
         self.find_first(request, |index| {
             let candidate = &self.candidates[index];
-            if !candidate.may_match(request, is_unknown) {
+            if !(candidate.may_match(request, is_unknown) && self.may_take(candidate, request, &rival)) {
                 return false;
             }
             if candidate.conditions.headers.iter().any(|it| is_unknown(&it.name)) {
@@ -195,9 +255,11 @@ impl Router {
     #[inline]
     pub fn find_all(&self, request: &MatchInput<'_>) -> impl Iterator<Item = &MatchCandidate> + use<'_> {
         let ranks = self.routes_by_listener.get(request.listener_index).into_iter();
+        let rival = OnceCell::new();
+        let takes = |one: &MatchCandidate| one.matches(request) && self.may_take(one, request, &rival);
         let found = ranks.flat_map(|index| &index.0).find_map(|(_, hosts)| {
             hosts.find_by_host(request.host, |table| {
-                let best = table.find(request.path, |index| self.candidates[index].matches(request))?;
+                let best = table.find(request.path, |index| takes(&self.candidates[index]))?;
                 let best = &self.candidates[best];
                 let mut all: SmallVec<[_; 2]> = smallvec![best];
                 let peers = self
@@ -213,7 +275,7 @@ impl Router {
                     };
                     if is_same_path
                         && all.iter().all(|it| it.matched().path != other.matched().path)
-                        && other.matches(request)
+                        && takes(other)
                     {
                         all.push(other);
                     }

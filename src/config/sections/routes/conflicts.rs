@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::reader::check_count;
 use crate::diagnostics::error::{ErrorCollector, Location};
-use crate::maxima;
 use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::schema::forms::REDACTED;
+use crate::{Origin, maxima};
 
 /// Reports each route that is unreachable because another route has the same match, host and listener. Also checks the size
 /// limits of the route table. `at` is the location of the route list, and `locate` returns the location of a route.
@@ -34,7 +34,12 @@ pub(crate) fn report_ambiguous_routes<'n>(
         return;
     }
     let mut seen: HashMap<_, RoutesWithSameMatch<'_>> = HashMap::new();
-    for route in routes {
+    // A route that rejects requests for a Kubernetes object can be confined, and then leaves its match to another route.
+    let may_be_confined = |route: &RouteConfig| {
+        matches!(&route.action, RouteAction::Respond(response) if response.status.is_server_error())
+            && locate(&route.name).is_some_and(|at| matches!(at.origin, Origin::Object(_)))
+    };
+    for route in routes.iter().filter(|route| !may_be_confined(route)) {
         let any = ["any host".to_owned()];
         let hosts: Vec<String> = route.hosts.iter().map(|host| format!("`{host}`")).collect();
         for host in if hosts.is_empty() { &any[..] } else { &hosts } {

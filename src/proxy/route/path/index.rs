@@ -42,20 +42,17 @@ impl PathIndex {
             let router = match tables.last() {
                 Some(undecoded) if comparison.decodes && !has_encoded_routes => undecoded.router.clone(),
                 _ => changes_routes(comparison, config).then(|| {
-                    Arc::new(Router::with_paths(
-                        &config.routes,
-                        &config.listen,
-                        |route, path| {
-                            let decodes = comparison.decodes && !corrects_spelling(route);
-                            let is_omitted = comparison.ignores_case && is_alias(route, config);
-                            (!is_omitted).then(|| {
-                                path.folded(PathComparison {
-                                    decodes,
-                                    ..comparison
-                                })
+                    let router = Router::with_paths(&config.routes, &config.listen, |route, path| {
+                        let decodes = comparison.decodes && !corrects_spelling(route);
+                        let is_omitted = comparison.ignores_case && is_alias(route, config);
+                        (!is_omitted).then(|| {
+                            path.folded(PathComparison {
+                                decodes,
+                                ..comparison
                             })
-                        },
-                    ))
+                        })
+                    });
+                    Arc::new(router.with_confined_routes(config))
                 }),
             };
             let mut selectors = BTreeMap::<_, Vec<_>>::new();
