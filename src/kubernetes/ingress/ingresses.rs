@@ -15,7 +15,7 @@ use super::settings::IngressOptions;
 use super::{foreign_annotations, kong, nginx};
 use crate::backend::BackendResolver;
 use crate::gateway_api::{HostSharingPolicy, ServiceState};
-use crate::kong::RestrictingPluginLookup;
+use crate::kong::{RestrictingPluginLookup, Restriction};
 use crate::limit_policy::LimitPolicies;
 use crate::options::{CLASS_ANNOTATION, Options};
 use crate::report::{Diagnostics, StatusUpdate, Warnings};
@@ -72,8 +72,10 @@ impl<'o> Ingresses<'o> {
                 settings.unenforced.push(ESCAPED_SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
-            settings.has_restricting_plugins =
-                protected.contains(&key) || restrictions.is_restricted(&key, annotations);
+            settings.restriction = match protected.contains(&key) {
+                true => Restriction::Access,
+                false => restrictions.of_annotations(&key, annotations),
+            };
             if protected.contains(&key) && settings.canary.is_some() {
                 settings
                     .unenforced
@@ -177,20 +179,19 @@ impl<'o> Ingresses<'o> {
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
                 let service = path.backend.and_then(|backend| backend.service.as_ref());
                 let service = service.map(|one| Name::new(&ingress.object.name.namespace, &one.name));
-                let is_protected = ingress.may_restrict_access()
+                let is_protected = ingress.is_protected()
                     || limits.has_deny_list(Kind::Ingress, ingress.object.name, Some(&path.label))
                     || service.is_some_and(|name| {
                         limits.has_deny_list(Kind::Service, &name, None)
-                            || self
-                                .restrictions
-                                .is_service_restricted(&name, backends.keychain.objects)
+                            || self.restrictions.of_service(&name, backends.keychain.objects)
+                                == Restriction::Access
                     });
                 match ingress.build_route(path, is_protected, backends, &parent) {
                     Ok((matched, route)) => {
                         let claim = PathPrecedence::new(ingress, path, &matched);
                         add(path.source(), ingress.path_sort_key(path), claim, route);
                     }
-                    Err(problem) if is_protected => {
+                    Err(problem) if is_protected || ingress.may_restrict_access() => {
                         diagnostics.warn_unenforced(ingress.key(), problem.message);
                     }
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
@@ -219,6 +220,8 @@ impl<'o> Ingresses<'o> {
         // The sort is stable: of equal paths the older Ingress is first.
         drafts.sort_by(|one, other| other.sort_key.cmp(&one.sort_key));
         conflicts::precedence::assign_precedence_tiers(&mut drafts, &self.tenancy);
+        // An invalid path must not displace the paths of other namespaces.
+        validate_rules(drafts.iter_mut().map(|draft| &mut draft.route));
         let advice = conflicts::shared_hosts::restrict_newer_paths(
             &mut drafts,
             (&self.tenancy, &self.restrictions),
@@ -226,15 +229,16 @@ impl<'o> Ingresses<'o> {
             diagnostics,
         );
         let routes = drafts.into_iter().map(|draft| draft.route);
-        let mut routes: Vec<_> = routes.filter(|route| !route.hostnames.is_empty()).collect();
-        validate_rules(&mut routes);
-        (routes, advice)
+        (
+            routes.filter(|route| !route.hostnames.is_empty()).collect(),
+            advice,
+        )
     }
 
-    /// Returns the names of the Ingresses that may restrict access.
-    pub(crate) fn names_restricting_access(&self) -> BTreeSet<&'o Name> {
-        let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
-        restricted.map(|ingress| ingress.object.name).collect()
+    /// Returns the names of the Ingresses that have an access control.
+    pub(crate) fn protected_names(&self) -> BTreeSet<&'o Name> {
+        let protected = self.all.iter().filter(|ingress| ingress.is_protected());
+        protected.map(|ingress| ingress.object.name).collect()
     }
 
     /// Returns the rate limit rules from annotations. `names` has the proxy routes of each Ingress.

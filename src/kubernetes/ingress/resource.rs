@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use weir_config::Origin;
 
 use super::settings::IngressOptions;
+use crate::kong::Restriction;
 use crate::report::Diagnostics;
 use crate::resources::spec::ingress::{IngressPath, IngressSpec};
 use crate::resources::{Hostname, Kind, ObjectKey, ParsedObject};
@@ -48,9 +49,14 @@ impl Ingress<'_> {
         }
     }
 
-    /// Whether the Ingress has an access control, or Kong plugins that may restrict access.
+    /// Whether the Ingress has an access control, or Kong plugins that may limit or restrict requests.
     pub(super) fn may_restrict_access(&self) -> bool {
-        self.options.has_access_control() || self.options.has_restricting_plugins
+        self.options.has_access_control() || self.options.restriction > Restriction::None
+    }
+
+    /// Whether the Ingress has an access control, or Kong plugins that may be one.
+    pub(super) fn is_protected(&self) -> bool {
+        self.options.has_access_control() || self.options.restriction == Restriction::Access
     }
 
     /// Whether a `tls` entry applies to `host`. In ingress-nginx, any entry applies to all hosts of the Ingress.

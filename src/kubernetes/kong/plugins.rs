@@ -73,6 +73,30 @@ pub(crate) type PluginRef = Result<ObjectKey, MissingPlugin>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MissingPlugin;
 
+/// The strongest effect that a route may rely on its plugins for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Restriction {
+    #[default]
+    None,
+    /// A rate limit or an added response header. Another namespace must not bypass it, but it protects no backend.
+    Traffic,
+    /// An access control, or a missing or unknown plugin.
+    Access,
+}
+
+impl Restriction {
+    /// Returns the strongest effect that a plugin of the type `kind` can have.
+    pub(crate) fn of_plugin_type(kind: &str) -> Self {
+        if OBSERVABILITY_PLUGINS.contains(&kind) || PASSIVE_PLUGINS.contains(&kind) {
+            Self::None
+        } else if LIMIT_PLUGINS.contains(&kind) || kind == "response-ratelimiting" {
+            Self::Traffic
+        } else {
+            Self::Access
+        }
+    }
+}
+
 /// All `KongPlugin`s and `KongClusterPlugin`s.
 #[derive(Default)]
 pub(crate) struct Plugins {
@@ -156,22 +180,31 @@ impl Plugins {
             || ACCESS_RESTRICTING_PLUGINS.contains(&self.kind(key))
     }
 
-    /// Whether a route may rely on the plugin for protection. That includes transformers, which can remove a trusted header.
-    fn may_restrict_requests(&self, key: &ObjectKey) -> bool {
+    /// Returns what a route may rely on the plugin for. Transformers protect, because they can remove a trusted header.
+    fn restriction(&self, key: &ObjectKey) -> Restriction {
         let Some(plugin) = self.by_key.get(key) else {
-            return true;
+            return Restriction::Access;
         };
         let config = &plugin.config;
-        let is_empty =
-            |key: &&str| config[*key].is_null() || config[*key].as_array().is_some_and(Vec::is_empty);
-        let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
-        let is_harmless = match &*plugin.kind {
-            "ip-restriction" => {
-                ["deny", "blacklist"].iter().all(is_empty) && covers_all_ip_addresses(allowed)
-            }
-            kind => OBSERVABILITY_PLUGINS.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
+        let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+        let changes_nothing = |section: &&str| {
+            let mut lists = config[*section].as_object().into_iter().flatten();
+            lists.all(|(_, list)| is_empty(list))
         };
-        !(plugin.is_disabled || is_harmless)
+        let allows_all = || {
+            let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
+            is_empty(&config["deny"]) && is_empty(&config["blacklist"]) && covers_all_ip_addresses(allowed)
+        };
+        match &*plugin.kind {
+            _ if plugin.is_disabled => Restriction::None,
+            "ip-restriction" if allows_all() => Restriction::None,
+            "response-transformer"
+                if config.is_object() && ["remove", "rename", "replace"].iter().all(changes_nothing) =>
+            {
+                Restriction::Traffic
+            }
+            kind => Restriction::of_plugin_type(kind),
+        }
     }
 
     /// Whether `key` is an authentication or access control plugin that cannot be scoped to a consumer.
@@ -329,29 +362,34 @@ impl RestrictingPluginLookup {
         }
     }
 
-    /// Whether the `annotations` of `referrer` reference a plugin that is missing, or that may limit or restrict requests.
-    pub(crate) fn is_restricted(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
+    /// Returns the restriction by the plugins in the `annotations` of `referrer`.
+    pub(crate) fn of_annotations(
+        &self,
+        referrer: &ObjectKey,
+        annotations: &BTreeMap<String, String>,
+    ) -> Restriction {
         let Self { plugins, grants } = self;
-        self.any_restricts(&plugins.resolve_annotation(referrer, annotations, grants, &mut Vec::new()))
+        self.strongest(&plugins.resolve_annotation(referrer, annotations, grants, &mut Vec::new()))
     }
 
-    /// Whether the Service `name` references a plugin that is missing, or that may limit or restrict requests.
-    pub(crate) fn is_service_restricted(&self, name: &Name, objects: &Objects) -> bool {
+    /// Returns the restriction by the plugins of the Service `name`.
+    pub(crate) fn of_service(&self, name: &Name, objects: &Objects) -> Restriction {
         let Self { plugins, grants } = self;
-        self.any_restricts(&plugins.resolve_service_plugins(name, objects, grants, &mut Vec::new()))
+        self.strongest(&plugins.resolve_service_plugins(name, objects, grants, &mut Vec::new()))
     }
 
-    /// Whether the plugin `name` in a filter of `referrer` is missing, or may limit or restrict requests.
-    pub(crate) fn is_filter_restricting(&self, referrer: &ObjectKey, name: &str) -> bool {
+    /// Returns the restriction by the plugin `name` in a filter of `referrer`.
+    pub(crate) fn of_filter(&self, referrer: &ObjectKey, name: &str) -> Restriction {
         let Self { plugins, grants } = self;
-        self.any_restricts(&plugins.resolve_plugin_names(referrer, name, grants, &mut Vec::new()))
+        self.strongest(&plugins.resolve_plugin_names(referrer, name, grants, &mut Vec::new()))
     }
 
-    fn any_restricts(&self, references: &[PluginRef]) -> bool {
-        references.iter().any(|reference| match reference {
-            Ok(key) => self.plugins.may_restrict_requests(key),
-            Err(MissingPlugin) => true,
-        })
+    fn strongest(&self, references: &[PluginRef]) -> Restriction {
+        let restrictions = references.iter().map(|reference| match reference {
+            Ok(key) => self.plugins.restriction(key),
+            Err(MissingPlugin) => Restriction::Access,
+        });
+        restrictions.max().unwrap_or_default()
     }
 }
 

@@ -42,6 +42,7 @@ pub(crate) fn apply_route_annotations(route: &mut Route<'_>) {
             Ok(matches) => rule.matches = matches,
             Err(problem) => {
                 rule.invalid_matches.extend(ranked_matches(&own, &rule.matches));
+                rule.confined_to.get_or_insert_default();
                 rule.action = Action::error(UNAVAILABLE_STATUS);
                 rule.problem = Some(unsupported(format!("{problem}; requests are rejected with 503")));
                 continue;

@@ -70,24 +70,25 @@ impl Route<'_> {
 }
 
 /// Validates all rules. A rule with an invalid action rejects its requests, and a rule with invalid matches is omitted.
-pub(crate) fn validate_rules(routes: &mut [Route<'_>]) {
+pub(crate) fn validate_rules<'a, 'o: 'a>(routes: impl IntoIterator<Item = &'a mut Route<'o>>) {
+    let mut routes = Vec::from_iter(routes);
     let all = routes.iter().enumerate();
     let all =
         all.flat_map(|(route_index, route)| (0..route.rules.len()).map(move |index| (route_index, index)));
     let all: Vec<_> = all.collect();
     let chunks = all.chunks(dry_run::BATCH_SIZE);
-    let rejected: BTreeMap<_, _> = chunks.flat_map(|some| rule_problems(routes, some)).collect();
+    let rejected: BTreeMap<_, _> = chunks.flat_map(|some| rule_problems(&routes, some)).collect();
     for ((route_index, index), problem) in &rejected {
         routes[*route_index].rules[*index].reject(problem.clone());
     }
     let rejected: Vec<_> = rejected.into_keys().collect();
-    for ((route_index, index), _) in rule_problems(routes, &rejected) {
+    for ((route_index, index), _) in rule_problems(&routes, &rejected) {
         routes[route_index].rules[index].omit_matches();
     }
 }
 
 /// Validates the rules at `indexes`, which are pairs of route index and rule index, and returns their problems.
-fn rule_problems(routes: &[Route<'_>], indexes: &[(usize, usize)]) -> BTreeMap<(usize, usize), Problem> {
+fn rule_problems(routes: &[&mut Route<'_>], indexes: &[(usize, usize)]) -> BTreeMap<(usize, usize), Problem> {
     let (mut items, mut owners) = (Vec::new(), Vec::new());
     for (route_index, index) in indexes {
         let route = &routes[*route_index];

@@ -1,5 +1,7 @@
 //! One rule of a route, and its action: forward, redirect or respond with an error.
 
+use std::collections::BTreeSet;
+
 use weir_config::Origin;
 use weir_config::document::Item;
 
@@ -26,6 +28,9 @@ pub(crate) struct Rule {
     pub(crate) matches: Vec<Match>,
     /// The matches that were omitted because at least one of them is invalid.
     pub(crate) invalid_matches: Vec<Match>,
+    /// Set if `matches` stand in for others, and the rule only rejects. It then takes requests only from rules in these groups,
+    /// which are namespaces and Services.
+    pub(crate) confined_to: Option<BTreeSet<String>>,
     pub(crate) action: Action,
     /// The references through which the rule may be protected. Unlike those in `action`, an invalid rule keeps them.
     pub(crate) guards: Vec<Guard>,
@@ -83,6 +88,7 @@ impl Rule {
             rate_limit_counter_label: None,
             matches,
             invalid_matches: Vec::new(),
+            confined_to: None,
             action,
             guards: Vec::new(),
             is_protected: false,

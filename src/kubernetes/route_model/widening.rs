@@ -1,7 +1,7 @@
 //! Replaces the invalid matches of a rule with valid ones that take at least the same requests.
 //!
 //! A replacement must not rank below its match, or a broader route could win. It therefore keeps the number of conditions, or else
-//! gets an expression for its path, which precedes every prefix.
+//! gets an expression for its path, which precedes every prefix. The rule is confined, so it takes no requests from other namespaces.
 
 use weir_config::{Origin, literal_prefix};
 
@@ -18,8 +18,9 @@ impl Rule {
     pub(crate) fn widen_invalid_matches(&mut self, kind: Kind) {
         let count = self.matches.len();
         for one in std::mem::take(&mut self.invalid_matches) {
-            // The path of an Ingress was widened before it was compared with those of other tenants, and must not grow again.
+            // The path of an Ingress is already widened, by the rules of its class.
             let wider = widen(&one).filter(|wider| kind != Kind::Ingress || wider.path == one.path);
+            self.confined_to.get_or_insert_default();
             if self.matches.len() < MATCHES_MAX {
                 self.matches.extend(wider);
             }
@@ -27,11 +28,11 @@ impl Rule {
         if let Some(problem) = self
             .problem
             .as_mut()
-            .filter(|_| count == 0 && !self.matches.is_empty())
+            .filter(|_| kind != Kind::Ingress && count == 0 && !self.matches.is_empty())
         {
             problem
                 .message
-                .push_str(" (the rule is protected, so all requests that it may match are rejected)");
+                .push_str(" (the rule is protected, so requests that it may match are rejected unless they go to another namespace)");
         }
     }
 }

@@ -244,6 +244,7 @@ fn proxy_route<'r>(
         listener_names: listeners,
         matches,
         priority: variant.priority,
+        confined_to: rule.confined_to.as_ref(),
         redirect_port: variant.port,
         listener_policies: variant.listener_policies,
         is_https_bootstrap: variant.is_https_bootstrap,

@@ -89,8 +89,10 @@ impl HostClaims {
         for (host, priority) in self.hosts_by_route.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
             let claimed = &mut self.claimed_matches;
-            let matches =
-                matches.filter(|(_, one)| claimed.insert((*priority, host.clone(), (*one).clone())));
+            // A confined rule leaves its matches to the rules of other namespaces.
+            let matches = matches.filter(|(_, one)| {
+                rule.confined_to.is_some() || claimed.insert((*priority, host.clone(), (*one).clone()))
+            });
             let matches: Vec<_> = matches.map(|(index, _)| index).collect();
             if !matches.is_empty() {
                 let group = (*priority, *host == Hostname::Any, matches);
@@ -118,6 +120,7 @@ impl HostClaims {
             listener_names: vec![socket.name.clone()],
             matches: vec![everything.clone()],
             priority,
+            confined_to: None,
             redirect_port: None,
             listener_policies: BTreeSet::new(),
             is_https_bootstrap: false,

@@ -55,6 +55,8 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) listener_names: Vec<String>,
     pub(crate) matches: Vec<Match>,
     pub(crate) priority: u16,
+    /// See [`crate::route_model::Rule::confined_to`].
+    pub(crate) confined_to: Option<&'r BTreeSet<String>>,
     /// The client-facing port, if a redirect includes it.
     pub(super) redirect_port: Option<u16>,
     /// The policy targets on the route's Gateway or listener.
@@ -207,7 +209,7 @@ impl ProxyRoute<'_> {
         let matches = self.matches.iter().map(to_item);
         item.put("matches", Item::list(&self.origin, matches));
         let kong = kong.route_settings(self.plugin_set_index);
-        let kong = kong.filter(|_| self.source_rule.is_some());
+        let kong = kong.filter(|_| self.source_rule.is_some() && self.confined_to.is_none());
         let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
             self.action.add_all_request_settings(&mut item);

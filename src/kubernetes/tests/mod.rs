@@ -18,6 +18,7 @@ mod policy_status;
 mod protected_rules;
 mod required_policy;
 mod route_policy;
+mod shared_hosts;
 mod timeouts;
 
 use std::cmp::Reverse;
@@ -26,7 +27,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
-use weir_config::Pattern;
+use weir_config::{ExtraRouteAndConsumerSettings, Pattern};
 
 use crate::options::Options;
 use crate::resources::{Kind, Name, Objects};
@@ -57,6 +58,8 @@ struct Cluster {
     options: Options,
     /// The generated configuration, in the format of a configuration file.
     config_document: Value,
+    /// The settings of the configuration that a file cannot have.
+    extensions: ExtraRouteAndConsumerSettings,
 }
 
 impl Cluster {
@@ -69,6 +72,7 @@ impl Cluster {
                 ..Options::default()
             },
             config_document: Value::Null,
+            extensions: ExtraRouteAndConsumerSettings::default(),
         };
         cluster.upsert_objects(&format!("{BASE_OBJECTS}{objects}"));
         for namespace in ["infra", "web"] {
@@ -151,6 +155,10 @@ impl Cluster {
             }
             if changes == 0 {
                 self.config_document = serde_saphyr::from_str(&document.to_yaml()).unwrap();
+                self.extensions = answer
+                    .configuration
+                    .map(|config| config.extensions)
+                    .unwrap_or_default();
                 return;
             }
             assert!(round < 3, "it never ends: {:?}", answer.statuses);
@@ -259,8 +267,15 @@ impl Cluster {
                 }
             }
         }
-        let first = ranked.into_iter().max_by_key(|(rank, _)| *rank);
-        first.map(|(_, route)| route.clone())
+        ranked.sort_by_key(|(rank, _)| Reverse(*rank));
+        let confinement = |route: &Value| self.extensions.confined_routes.get(route["name"].as_str()?);
+        let mut ranked = ranked.into_iter().map(|(_, route)| route);
+        let rival = ranked.clone().find(|route| confinement(route).is_none());
+        let rival = rival.map_or(String::new(), |route| json_to_text(&route["name"]));
+        let may_take = |route: &&Value| {
+            confinement(route).is_none_or(|groups| !groups.is_disjoint(&self.extensions.route_groups[&rival]))
+        };
+        ranked.find(may_take).cloned()
     }
 }
 
@@ -420,6 +435,11 @@ fn json_array_items(value: &Value) -> Vec<Value> {
 
 fn json_to_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Returns the number of seeds to try; `WEIR_TEST_SEEDS` overrides it for a longer search.
+fn seed_count(default: u64) -> u64 {
+    std::env::var("WEIR_TEST_SEEDS").map_or(default, |text| text.parse().expect("it is a number"))
 }
 
 fn kind_of(name: &str) -> Kind {

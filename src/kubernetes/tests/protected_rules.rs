@@ -11,6 +11,7 @@ const BACKEND: &str = "backendRefs: [{name: one, port: 8080}]";
 const INVALID_PATH: &str = "matches: [{path: {type: RegularExpression, value: '/admin(?!/public).*'}}]";
 const KEYS: &str = "- {kind: RoutePolicy, name: keys, spec: {auth: on}}";
 const PLUGIN: &str = "- {kind: KongPlugin, name: keys, plugin: key-auth}";
+const LIMIT: &str = "- {kind: KongPlugin, name: keys, plugin: rate-limiting, config: {hour: 5}}";
 const SERVICE_WITH_PLUGIN: &str =
     "- {kind: Service, name: one, annotations: {konghq.com/plugins: keys}, spec: {ports: [{port: 8080}]}}";
 
@@ -88,6 +89,8 @@ fn only_a_protected_rule_keeps_the_requests_of_an_invalid_match() {
     let plugin =
         "{type: ExtensionRef, extensionRef: {group: configuration.konghq.com, kind: KongPlugin, name: keys}}";
     let required = filter("keys");
+    let transformer =
+        |config| PLUGIN.replace("key-auth", &format!("response-transformer, config: {{{config}}}"));
     for (annotations, filters, others, is_protected) in [
         ("", &*required, String::new(), true),
         ("", &*required, KEYS.replace("auth: on", "auth: off"), false),
@@ -115,6 +118,18 @@ fn only_a_protected_rule_keeps_the_requests_of_an_invalid_match() {
             false,
         ),
         ("", "", format!("{PLUGIN}\n{SERVICE_WITH_PLUGIN}"), true),
+        ("konghq.com/plugins: keys", "", LIMIT.to_owned(), false),
+        ("", plugin, LIMIT.to_owned(), false),
+        ("", "", format!("{LIMIT}\n{SERVICE_WITH_PLUGIN}"), false),
+        ("konghq.com/plugins: 'keys, missing'", "", LIMIT.to_owned(), true),
+        ("", plugin, PLUGIN.replace("key-auth", "unknown"), true),
+        (
+            "",
+            plugin,
+            transformer("add: {headers: ['a:b']}, remove: {headers: []}"),
+            false,
+        ),
+        ("", plugin, transformer("remove: {headers: [a]}"), true),
     ] {
         let rule = format!("{INVALID_PATH}, filters: [{filters}]");
         let cluster = cluster_with("HTTPRoute", annotations, &rule, &others);
@@ -153,6 +168,7 @@ fn an_invalid_ingress_path_is_closed_if_its_service_or_a_deny_list_protects_it()
     {group: networking.k8s.io, kind: Ingress, name: admin}]}}";
     for (others, expected) in [
         (&*format!("{PLUGIN}\n{SERVICE_WITH_PLUGIN}"), "503"),
+        (&*format!("{LIMIT}\n{SERVICE_WITH_PLUGIN}"), "open"),
         (deny, "503"),
         ("", "open"),
     ] {

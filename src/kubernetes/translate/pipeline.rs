@@ -118,7 +118,7 @@ fn run_pipeline(
         (&mut routes, &attachments),
         (&route_policies, &limits),
         &ingresses,
-        objects,
+        (objects, &grants),
     );
     // Warn even if no listener accepts the route, because an annotation may be the cause.
     let own = routes.iter().zip(&attachments);
@@ -218,6 +218,7 @@ fn run_pipeline(
     if let Ok(config) = &mut config {
         config.counter_names = table.rate_limit_counter_names();
         config.extensions.listener_hostnames = table.listener_hostnames(&gateways);
+        protection::confine_routes(config, &table, &routes, &grants);
     }
     let document = || validated.repaired_document.clone().unwrap_or_else(assemble);
     if let Some(source) = source {

@@ -1,27 +1,33 @@
-//! Keeps the requests of a protected rule from reaching another route if the rule cannot be applied, and reports such rules.
+//! Keeps the requests of a protected rule from reaching its backends if the rule cannot be applied, and reports such rules.
 //!
 //! The policies of a Gateway or listener do not count, because they cover the other route too.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use weir_config::Config;
 
 use crate::gateway_api::Attachment;
 use crate::ingress::Ingresses;
+use crate::kong::Restriction;
 use crate::limit_policy::LimitPolicies;
 use crate::report::UnenforcedMessages;
-use crate::resources::{Hostname, Kind, Name, Objects};
-use crate::route_model::{Action, Guard, Route};
+use crate::resources::{Hostname, Kind, Name, ObjectKey, Objects, ReferenceGrants};
+use crate::route_model::{Action, Guard, Route, Rule};
 use crate::route_policy::RoutePolicies;
 use crate::route_table::RouteTable;
 
-/// Marks the protected rules of Weir's routes, and widens their invalid matches.
+/// The group of the requests that no rule serves.
+const NO_ROUTE_GROUP: &str = "";
+
+/// Marks the protected rules of Weir's routes, widens their invalid matches, and confines the widened rules.
 pub(super) fn mark_protected_rules(
     (routes, attachments): (&mut [Route<'_>], &[Vec<Attachment>]),
     (policies, limits): (&RoutePolicies<'_>, &LimitPolicies<'_>),
     ingresses: &Ingresses<'_>,
-    objects: &Objects,
+    (objects, grants): (&Objects, &ReferenceGrants),
 ) {
-    let (plugins, restricted) = (&ingresses.restrictions, ingresses.names_restricting_access());
+    let (plugins, restricted) = (&ingresses.restrictions, ingresses.protected_names());
     let open_policies = policies.open_policy_names();
     let mut services = BTreeMap::new();
     for (route, _) in routes
@@ -32,21 +38,19 @@ pub(super) fn mark_protected_rules(
         let key = route.key();
         let is_restricted = match route.kind {
             Kind::Ingress => restricted.contains(route.name),
-            _ => plugins.is_restricted(&key, &route.metadata.annotations),
+            _ => plugins.of_annotations(&key, &route.metadata.annotations) == Restriction::Access,
         };
         let mut rules = std::mem::take(&mut route.rules);
         for rule in &mut rules {
-            let has_guard = std::mem::take(&mut rule.guards)
-                .into_iter()
-                .any(|guard| match guard {
-                    Guard::RoutePolicy(name) => !open_policies.contains(&Name::new(&key.1.namespace, name)),
-                    Guard::KongPlugin(name) => plugins.is_filter_restricting(&key, &name),
-                    Guard::Service(name) => *services.entry(name).or_insert_with_key(|name| {
-                        plugins.is_service_restricted(name, objects)
-                            || limits.has_deny_list(Kind::Service, name, None)
-                    }),
-                    Guard::Unknown => true,
-                });
+            let has_guard = rule.guards.iter().any(|guard| match guard {
+                Guard::RoutePolicy(name) => !open_policies.contains(&Name::new(&key.1.namespace, name)),
+                Guard::KongPlugin(name) => plugins.of_filter(&key, name) == Restriction::Access,
+                Guard::Service(name) => *services.entry(name.clone()).or_insert_with_key(|name| {
+                    plugins.of_service(name, objects) == Restriction::Access
+                        || limits.has_deny_list(Kind::Service, name, None)
+                }),
+                Guard::Unknown => true,
+            });
             rule.is_protected |= is_restricted
                 || has_guard
                 || policies.protects(route, rule)
@@ -54,9 +58,53 @@ pub(super) fn mark_protected_rules(
             if rule.is_protected {
                 rule.widen_invalid_matches(route.kind);
             }
+            if rule.confined_to.is_some() {
+                let mut groups = groups_of(&key, rule, grants);
+                groups.insert(NO_ROUTE_GROUP.to_owned());
+                rule.confined_to = Some(groups);
+            }
         }
         route.rules = rules;
     }
+}
+
+/// Returns the groups of a rule of the route `key`: its namespace, and the Services that it names and may use.
+fn groups_of((kind, route): &ObjectKey, rule: &Rule, grants: &ReferenceGrants) -> BTreeSet<String> {
+    let services = rule.guards.iter().filter_map(|guard| match guard {
+        Guard::Service(name) if grants.permits((*kind, &route.namespace), Kind::Service, name) => {
+            Some(name.to_string())
+        }
+        _ => None,
+    });
+    services.chain([route.namespace.clone()]).collect()
+}
+
+/// Tells the router of `config` which routes of `table` are confined, and which routes they may take requests from.
+pub(super) fn confine_routes(
+    config: &mut Config,
+    table: &RouteTable<'_>,
+    routes: &[Route<'_>],
+    grants: &ReferenceGrants,
+) {
+    if table.routes.iter().all(|one| one.confined_to.is_none()) {
+        return;
+    }
+    let (extensions, no_route) = (
+        &mut config.extensions,
+        BTreeSet::from([NO_ROUTE_GROUP.to_owned()]),
+    );
+    for one in &table.routes {
+        let name = one.name.clone();
+        match (one.confined_to, one.source_rule) {
+            (Some(groups), _) => extensions.confined_routes.insert(name, groups.clone()),
+            (None, Some((route, rule))) => {
+                let groups = groups_of(&routes[route].key(), &routes[route].rules[rule], grants);
+                extensions.route_groups.insert(name, groups)
+            }
+            (None, None) => extensions.route_groups.insert(name, no_route.clone()),
+        };
+    }
+    extensions.route_groups.insert(String::new(), no_route);
 }
 
 /// Closes the open rules that would get the requests of a protected rule for which `table` has no room. Returns the reasons, by

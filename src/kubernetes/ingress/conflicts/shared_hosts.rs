@@ -20,7 +20,7 @@ use super::path_set::PathSet;
 use crate::gateway_api::HostSharingPolicy;
 use crate::ingress::resource::Ingress;
 use crate::ingress::routes::RouteSource;
-use crate::kong::RestrictingPluginLookup;
+use crate::kong::{RestrictingPluginLookup, Restriction};
 use crate::limit_policy::LimitPolicies;
 use crate::report::{Diagnostics, Warnings};
 use crate::resources::{Hostname, Kind, Name, Objects};
@@ -201,11 +201,13 @@ impl<'d> SharedHost<'d> {
         let has_any_tier = tenants.iter().flatten().any(has_tier);
         let mut solvers = Vec::new();
         for indexes in tenants {
-            let (mut entries, mut challenges) = (Vec::new(), Vec::new());
+            let (mut entries, mut challenges, mut invalid) = (Vec::new(), Vec::new(), Vec::new());
             for index in indexes.iter().copied().filter(|index| !is_not_found(index)) {
                 let route_entries = self.host_matches(index, &drafts[index], limits);
                 match self.drop_reason(&route_entries) {
                     Some(message) => changes.push((index, RouteChange::Drop(message))),
+                    // If the path is protected, it will close the requests of its own namespace, and needs that rank.
+                    None if route_entries.is_empty() => invalid.push(index),
                     None if route_entries.iter().all(|one| self.is_allowed_challenge(one)) => {
                         challenges.extend(route_entries);
                     }
@@ -233,7 +235,7 @@ impl<'d> SharedHost<'d> {
             let claiming: BTreeSet<_> = entries.iter().filter(claims).map(|one| one.route_index).collect();
             // Unrestricted default backends and the 404 route get no rank, so they only receive requests that match no path.
             let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
-            ranks.extend(claiming.into_iter().map(ranked));
+            ranks.extend(claiming.into_iter().chain(invalid).map(ranked));
             for mut entry in entries.into_iter().chain(challenges) {
                 let matches = self.older_matches_by_prefix.entry(entry.paths.prefix.clone());
                 entry.namespace_rank = layer;
@@ -264,8 +266,8 @@ impl<'d> SharedHost<'d> {
         let matches = || draft.route.rules.iter().flat_map(|rule| &rule.matches);
         let has_http_match = matches().any(|one| one.is_plain_http);
         let (options, mut services) = (&draft.ingress.options, draft.route.referenced_services.iter());
-        let has_plugins = options.has_restricting_plugins
-            || services.any(|name| self.restrictions.is_service_restricted(name, self.objects));
+        let has_plugins = options.restriction > Restriction::None
+            || services.any(|name| self.restrictions.of_service(name, self.objects) > Restriction::None);
         let is_limited = has_plugins || options.is_rate_limited() || limits.has_policy_for(&draft.route);
         let entry = |one: &'d Match| HostMatch {
             route_index: index,

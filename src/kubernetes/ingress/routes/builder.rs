@@ -39,6 +39,7 @@ impl<'o> Ingress<'o> {
         }
         let mut main = Rule::new(path.label.clone(), matches, Action::error(NO_BACKEND_STATUS));
         main.is_protected = is_protected;
+        let is_widened = unsupported_pattern.is_some();
         if let Some(problem) = unsupported_pattern {
             main.reject(problem);
         } else if !is_closed {
@@ -59,6 +60,10 @@ impl<'o> Ingress<'o> {
             route.rules.extend(guard_rule);
         }
         apply_services_and_annotations(&mut route);
+        if is_widened {
+            route.rules.retain(|rule| rule.label == path.label);
+            route.rules.iter_mut().for_each(Rule::omit_matches);
+        }
         Ok((matched, route))
     }
 

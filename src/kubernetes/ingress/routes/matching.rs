@@ -98,7 +98,8 @@ impl Ingress<'_> {
             true => whole(&anchor_first_alternative(&escape_pcre_literals(pattern))),
             false => whole(pattern),
         };
-        let Some(error) = is_protected.then(|| Pattern::try_new(&regex).err()).flatten() else {
+        let is_checked = is_protected || self.may_restrict_access();
+        let Some(error) = is_checked.then(|| Pattern::try_new(&regex).err()).flatten() else {
             return (Path::Regex(regex), None);
         };
         // Kong does not decode reserved characters, so a Kong path can fall back to the pattern as written.
@@ -107,6 +108,9 @@ impl Ingress<'_> {
                 "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
             ));
             return (Path::Regex(as_written(pattern)), None);
+        }
+        if !is_protected {
+            return (Path::Regex(regex), None);
         }
         let mut prefix = required_prefix(pattern);
         prefix.truncate(REGEX_PREFIX_BYTES_MAX);

@@ -9,6 +9,7 @@ use super::proxy_tls::ProxyTls;
 use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
 use crate::backend::{Upstream, UpstreamOptions};
+use crate::kong::Restriction;
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{CertificateLoader, Hostname, Name, Problem};
 use crate::validation::{is_enforcing, restricts_client_ips};
@@ -72,8 +73,8 @@ pub(crate) struct IngressOptions {
     pub(crate) snippet_routes: SnippetRoutes,
     /// Whether the Ingress has an access rule that does not come from the ConfigMap, or overrides one that does.
     pub(crate) has_own_access_rules: bool,
-    /// Whether the Ingress has Kong plugins or a `RoutePolicy` that may limit or restrict requests.
-    pub(crate) has_restricting_plugins: bool,
+    /// The restriction by the Kong plugins and `RoutePolicy` objects of the Ingress.
+    pub(crate) restriction: Restriction,
     pub(crate) upstream_options: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.
     pub(crate) rate_limit_rules: Vec<(&'static str, Item)>,
