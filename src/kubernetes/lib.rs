@@ -48,6 +48,7 @@ mod validation;
 pub use backend::endpoints_with;
 pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
+pub use gateway_api::services::gateway_of_service;
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;
 pub use report::{Event, StatusUpdate, UnenforcedObject};

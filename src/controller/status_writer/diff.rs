@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, StatusUpdate, Translation};
+use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, StatusUpdate, Translation, gateway_of_service};
 
 use crate::reflector::{checksum_of, name};
 
@@ -39,6 +39,17 @@ impl Write {
             Self::Status(status) => (status.kind, &status.name),
             Self::ApplyService { name, .. } | Self::DeleteService { name, .. } => (Kind::Service, name),
             Self::Event(event) => (event.kind, &event.name),
+        }
+    }
+
+    /// Returns the Gateway whose Service the write is about.
+    pub(crate) fn gateway(&self, objects: &Objects) -> Option<Name> {
+        match self {
+            Self::ApplyService { service, .. } => gateway_of_service(service),
+            Self::DeleteService { name, .. } => {
+                gateway_of_service(&objects.get(Kind::Service, name)?.to_value())
+            }
+            Self::Status(_) | Self::Event(_) => None,
         }
     }
 

@@ -15,6 +15,9 @@ use crate::reflector::{Snapshot, checksum_of};
 /// The maximum number of writes to one object between two resyncs. It bounds a conflict with another controller.
 const WRITES_PER_OBJECT_MAX: u32 = 30;
 
+/// The maximum number of Events about rejected writes between two resyncs. A missing permission rejects every status.
+const REJECTION_EVENTS_MAX: usize = 1_000;
+
 /// The target of a write, and the resource version that it is based on.
 type WriteKey = (Kind, Name, Option<String>);
 
@@ -38,6 +41,8 @@ pub(crate) struct WriteHistory {
     pub(super) has_seen_owner_service: bool,
     /// The time at which each Event was sent, by Event name.
     pub(super) sent_events: BTreeMap<String, Instant>,
+    /// The Events about the writes that were rejected since the last resync.
+    pub(super) rejection_events: BTreeSet<Event>,
     /// The errors that were logged and have not cleared since.
     pub(super) logged_errors: BTreeSet<(Kind, ErrorKind)>,
 }
@@ -119,6 +124,19 @@ impl WriteHistory {
         }
     }
 
+    pub(super) fn add_rejection_events(&mut self, events: Vec<Event>) {
+        let room = REJECTION_EVENTS_MAX.saturating_sub(self.rejection_events.len());
+        self.rejection_events.extend(events.into_iter().take(room));
+    }
+
+    /// Returns the writes of those `events` that were not sent recently.
+    pub(super) fn new_events<'e>(&self, events: impl IntoIterator<Item = &'e Event>) -> Vec<Write> {
+        let new = events
+            .into_iter()
+            .filter(|event| !self.sent_events.contains_key(&event_name(event)));
+        new.cloned().map(Write::Event).collect()
+    }
+
     fn record(&mut self, write: &Write) {
         let (kind, name) = write.target();
         *self.writes_by_object.entry((kind, name.clone())).or_default() += 1;
@@ -136,6 +154,7 @@ impl WriteHistory {
     pub(super) fn resync(&mut self) {
         self.writes_by_object.clear();
         self.unobserved_writes.clear();
+        self.rejection_events.clear();
     }
 
     /// Returns whether `write` may be sent. Returns `false` while it waits for a retry or for the result of the previous write,

@@ -14,11 +14,12 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
-use weir_kubernetes::{Event, Kind, Manifest, Translation};
+use weir_kubernetes::{Event, Kind, Manifest, Objects, Translation};
 use weir_telemetry::log::warn;
 
 use super::diff::{self, ServiceOwnership, Write};
 use super::history::{WriteHistory, event_name};
+use super::rejections::rejection_events;
 use crate::client::{ApiClient, Backoff, ErrorKind, RequestError, api_version, requests};
 use crate::clock::{now, timestamp};
 use crate::leader_election::LeaderDeadline;
@@ -98,17 +99,24 @@ impl StatusWriter {
         is_current(*self.lease_until.borrow())
     }
 
-    /// Sends all pending writes, and records each result as it arrives.
+    /// Sends all pending writes, and then the Events about those that were rejected.
     async fn write_all(&mut self) {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
         let result = self.reconcile_results.borrow_and_update().clone();
         self.history.observe(&snapshot);
-        let mut writes = match self.scope {
+        let sent_events = &mut self.history.sent_events;
+        sent_events.retain(|_, since| now().duration_since(*since) < EVENT_TTL);
+        let writes = match self.scope {
             WriteScope::Services => self.pending_services(&snapshot, &result, now()),
-            WriteScope::StatusesAndEvents => {
-                self.pending_statuses_and_events(&snapshot, &result.desired, now())
-            }
+            WriteScope::StatusesAndEvents => self.pending_statuses_and_events(&snapshot, &result.desired),
         };
+        self.send(writes, &result.desired, &snapshot.objects).await;
+        let events = self.history.new_events(&self.history.rejection_events);
+        self.send(events, &result.desired, &snapshot.objects).await;
+    }
+
+    /// Sends `writes`, and records each result as it arrives.
+    async fn send(&mut self, mut writes: Vec<Write>, desired: &Translation, objects: &Objects) {
         writes.retain(|write| self.history.allows(write));
         let mut history = std::mem::take(&mut self.history);
         let attempts = stream::iter(writes).map(|write| async {
@@ -117,6 +125,9 @@ impl StatusWriter {
         });
         let mut outcomes = attempts.buffer_unordered(CONCURRENT_WRITES);
         while let Some((write, outcome)) = outcomes.next().await {
+            if let Some(Err(failure)) = &outcome {
+                history.add_rejection_events(rejection_events(&write, failure, desired, objects));
+            }
             history.record_write_result(&write, outcome, &self.metrics);
         }
         drop(outcomes);
@@ -157,20 +168,12 @@ impl StatusWriter {
         writes
     }
 
-    fn pending_statuses_and_events(
-        &mut self,
-        snapshot: &Snapshot,
-        desired: &Translation,
-        now: Instant,
-    ) -> Vec<Write> {
+    fn pending_statuses_and_events(&self, snapshot: &Snapshot, desired: &Translation) -> Vec<Write> {
         let mut writes = Vec::new();
-        let sent_events = &mut self.history.sent_events;
-        sent_events.retain(|_, since| now.duration_since(*since) < EVENT_TTL);
         // Objects from the cache may be long outdated.
         if snapshot.meta.sync_state == SyncState::Synced {
             writes.extend(diff::status_writes(desired, &snapshot.objects));
-            let is_new = |event: &&Event| !self.history.sent_events.contains_key(&event_name(event));
-            writes.extend(desired.events.iter().filter(is_new).cloned().map(Write::Event));
+            writes.extend(self.history.new_events(&desired.events));
         }
         writes
     }

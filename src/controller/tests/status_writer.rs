@@ -107,6 +107,22 @@ async fn the_leader_creates_each_event_once() {
     assert_eq!(server.objects("events").len(), 3);
 }
 
+#[tokio::test]
+async fn a_rejected_status_is_an_event_on_its_object() {
+    let server = Server::start().await;
+    put_sample_objects(&server);
+    server.set_write_fault(422);
+    let _node = start_node(&server, "a").await;
+    wait_until("both routes have an Event", || {
+        server.objects("events").len() == 2
+    })
+    .await;
+    for (event, route) in server.objects("events").values().zip(["a", "b"]) {
+        assert_eq!(event["regarding"]["name"], route);
+        assert!(string_or_empty(&event["note"]).contains("422"), "{event}");
+    }
+}
+
 fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }

@@ -193,17 +193,23 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
     });
     let client = gateway.backend_client_certificate.as_ref();
     let client = client.and_then(|found| found.as_ref().err());
-    let programmed =
-        if gateway.rejection.is_some() || !gateway.listeners.iter().any(|one| is_served(one, service)) {
-            Some(Problem::new("Invalid", "the Gateway has no valid listener"))
-        } else if let Some(problem) = unassigned_address_problem(gateway, service) {
-            Some(problem)
-        } else if addresses.is_empty() {
-            let message = "waiting for an address to be assigned to the Gateway's Service";
-            Some(Problem::new("AddressNotAssigned", message))
-        } else {
-            None
+    let programmed = if gateway.rejection.is_some()
+        || !gateway.listeners.iter().any(|one| is_served(one, service))
+    {
+        Some(Problem::new("Invalid", "the Gateway has no valid listener"))
+    } else if let Some(problem) = unassigned_address_problem(gateway, service) {
+        Some(problem)
+    } else if addresses.is_empty() {
+        let message = match service.exists {
+            true => "waiting for an address to be assigned to the Gateway's Service",
+            false => {
+                "the Gateway's Service does not exist yet; if the API server rejects it, an Event gives the reason"
+            }
         };
+        Some(Problem::new("AddressNotAssigned", message))
+    } else {
+        None
+    };
     vec![
         accepted,
         Condition::new("Programmed", programmed.as_ref()),

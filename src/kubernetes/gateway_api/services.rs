@@ -25,6 +25,7 @@ pub(crate) const NGINX_SETTINGS_ANNOTATION: &str = "weir-gateway.github.io/nginx
 /// The state of a Gateway's Service.
 #[derive(Debug, Default)]
 pub(crate) struct ServiceState {
+    pub(crate) exists: bool,
     /// The pod port of each Gateway port.
     pub(crate) ports: BTreeMap<u16, u16>,
     /// The Service's addresses.
@@ -73,6 +74,7 @@ pub(crate) fn service_states(
         let blocked_ports = ports.values().filter(is_reserved).copied().collect();
         ports.retain(|_, pod_port| assigned.insert(*pod_port));
         ServiceState {
+            exists: service.is_some(),
             unusable_target_ports: blocked_ports,
             ports,
             addresses: service.map(addresses).unwrap_or_default(),
@@ -178,6 +180,15 @@ pub(crate) fn desired_service(
         },
         "spec": spec,
     }))
+}
+
+/// Returns the Gateway that Weir has made `service` for; `None` if it is the Service of the Ingresses.
+#[must_use]
+pub fn gateway_of_service(service: &Value) -> Option<Name> {
+    let (namespace, name) = service["metadata"]["annotations"][GATEWAY_ANNOTATION]
+        .as_str()?
+        .split_once('/')?;
+    (name != INGRESS_GATEWAY).then(|| Name::new(namespace, name))
 }
 
 /// Whether a Gateway may set the annotation or label `key` on its Service.

@@ -119,6 +119,10 @@ impl<'o> Ingresses<'o> {
         self.all.is_empty()
     }
 
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'o Name> {
+        self.all.iter().map(|ingress| ingress.object.name)
+    }
+
     pub(crate) fn has_tls_passthrough(&self) -> bool {
         self.all.iter().any(|ingress| ingress.options.is_passthrough)
     }

@@ -37,6 +37,8 @@ pub struct Translation {
     pub statuses: Vec<StatusUpdate>,
     /// The desired Services of the Gateways. Other Services with the same labels must be deleted.
     pub gateway_services: Vec<Value>,
+    /// The Ingresses that Weir serves, all of which share one of those Services.
+    pub ingresses: Vec<Name>,
     /// The Events to record.
     pub events: Vec<Event>,
     /// One line for each input that could not be processed.
@@ -303,6 +305,7 @@ fn run_pipeline(
         unenforced_objects: diagnostics.unenforced.into_list(),
         statuses: if options.is_trial { Vec::new() } else { statuses },
         gateway_services: services,
+        ingresses: ingresses.names().cloned().collect(),
         nginx_settings_backup: nginx_settings,
         events,
         notes,
