@@ -19,6 +19,7 @@ Json = dict[str, Any]
 CHART = root() / "deploy" / "helm" / "weir"
 TIMEOUT = "--timeout=5m"
 REPLICAS = 2
+ANY_NODE = {"key": "kubernetes.io/hostname", "operator": "Exists"}
 
 
 class CommandError(Exception):
@@ -74,7 +75,8 @@ def new_release(namespace: str, values: Json) -> Iterator[Release]:
                 _create_volumes(release, Path(directory))
             yield release
         finally:
-            manifests = release.chart("template")
+            # kubectl refuses the objects of other namespaces.
+            manifests = release.chart("template", "--set-json=gatewayApi.namespaces=[]")
             release.kubectl("delete", "--ignore-not-found", "--wait=false", "--filename=-", stdin=manifests)
             release.kubectl("delete", "persistentvolumes", f"--selector=test={namespace}", "--wait=false")
             release.kubectl("delete", "namespace", namespace, TIMEOUT)
@@ -93,11 +95,12 @@ def _create_volumes(release: Release, directory: Path) -> None:
     for index in range(REPLICAS):
         path = directory / str(index)
         path.mkdir()
-        path.chmod(0o777)
         spec = {
             "capacity": {"storage": "1Gi"},
             "accessModes": ["ReadWriteOnce"],
-            "hostPath": {"path": str(path)},
+            # Unlike a `hostPath`, this volume is writable only through the pod's `fsGroup`.
+            "local": {"path": str(path)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [ANY_NODE]}]}},
             "claimRef": {"namespace": release.namespace, "name": f"snapshots-weir-{index}"},
         }
         release.apply("v1", "PersistentVolume", f"{release.namespace}-{index}", {"test": release.namespace}, spec=spec)
