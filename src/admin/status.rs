@@ -374,18 +374,18 @@ mod tests {
         assert_eq!(
             finding_codes(&status),
             [
+                "configuration-differs",
+                "modes-differ",
                 "upstream-down",
                 "certificate-ends",
                 "node-not-ready",
-                "configuration-differs",
                 "clocks-differ",
-                "modes-differ",
                 "mode-overridden",
                 "versions-differ",
                 "limits-changed",
             ]
         );
-        let clocks = &status.findings[4].problem;
+        let clocks = &status.findings[5].problem;
         assert!(clocks.starts_with("the clock of b is 2.0 s behind a"), "{clocks}");
         assert_eq!(
             status.findings[8].problem,

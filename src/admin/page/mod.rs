@@ -64,7 +64,20 @@ fn csp_hash_source(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use weir_telemetry::problem::Split;
+
     use super::*;
+
+    #[test]
+    fn the_page_knows_every_finding_that_hides_nodes() {
+        let (_, rest) = SCRIPT.split_once("const SPLIT_CODES = [").unwrap();
+        let (list, _) = rest.split_once(']').unwrap();
+        let hiding = Split::ALL.iter().filter(|split| split.hides_nodes);
+        assert_eq!(
+            Vec::from_iter(list.split('"').skip(1).step_by(2)),
+            Vec::from_iter(hiding.map(|split| split.code))
+        );
+    }
 
     #[test]
     fn the_page_has_no_outside_parts_and_its_own_are_allowed() {

@@ -6,8 +6,11 @@ const CHART_SPAN = [30000, 300000];
 const READING_GAP_MIN = 1000;
 // These keep the overview on one screen.
 const OVERVIEW_ROWS = { nodes: 5, clients: 5, findings: 2 };
-// The findings about nodes that the status does not list.
-const SPLIT_CODES = ["alone", "seed-silent", "name-not-found", "gossip-rejected", "duplicate-node-id"];
+// The findings about nodes that may run outside the cluster. A test compares them with `Split::ALL`.
+const SPLIT_CODES = [
+  "alone", "gossip-rejected", "duplicate-node-id", "node-silent", "seed-silent", "name-not-found", "too-many-members",
+  "gossip-key-differs", "peer-unreachable", "peer-service-not-found",
+];
 const OUTCOMES = ["admitted", "denied"];
 // The last response of `/v1/traffic`. Each node also has its `rates`, from its second reading on.
 let traffic = { at: 0, nodes: [] };

@@ -8,6 +8,7 @@ use weir_admin::status::{StatusInputs, build_status_view, join_names};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::sanitize;
+use weir_telemetry::problem::Split;
 
 use crate::args::StatusArgs;
 use crate::environment::variable_value;
@@ -15,16 +16,6 @@ use crate::terminal::{self, RenderedOutput, table_text, table_with_header};
 
 /// The exit code if a problem needs attention. It differs from the codes for a failed command and for invalid arguments.
 const EXIT_PROBLEMS: u8 = 3;
-
-/// The findings that mean that a node may be running outside the cluster.
-const SPLIT_CODES: [&str; 6] = [
-    "node-silent",
-    "alone",
-    "seed-silent",
-    "name-not-found",
-    "gossip-rejected",
-    "duplicate-node-id",
-];
 
 /// The variable in which the Helm chart's test lists the codes of findings that do not affect the exit code. It is no flag, because
 /// the chart also runs earlier images (ADR 82).
@@ -65,7 +56,8 @@ pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> 
 /// to read the status is ignored.
 pub(crate) async fn split_warning(node: &mut AdminClient) -> Option<String> {
     let mut findings = fetch(node).await.ok()?.findings.into_iter();
-    let split = findings.find(|it| it.urgency > Urgency::Note && SPLIT_CODES.contains(&it.code.as_str()))?;
+    let hides_nodes = |code: &str| Split::of(code).is_some_and(|split| split.hides_nodes);
+    let split = findings.find(|it| it.urgency > Urgency::Note && hides_nodes(&it.code))?;
     Some(format!(
         "warning: this may not cover all nodes: {}",
         sanitize(&split.problem)

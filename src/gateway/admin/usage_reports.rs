@@ -9,7 +9,7 @@ use weir_core::readings::{GapCause, UsageGap};
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, Window};
 use weir_telemetry::clock::wall_clock;
-use weir_telemetry::problem::{Problem, join_names};
+use weir_telemetry::problem::{Problem, Split, join_names};
 
 use super::node::NodeParts;
 use crate::kubernetes::KubernetesStatus;
@@ -124,8 +124,7 @@ impl NodeParts {
         }
         let splits = problems.iter().filter(|problem| match problem {
             Problem::Alone { .. } => self.cluster.complete_at() < window.end,
-            Problem::GossipRejected { .. } | Problem::DuplicateNodeId | Problem::NodeIdReused { .. } => true,
-            _ => false,
+            other => Split::of(other.code()).is_some_and(|split| split.delays_reports),
         });
         reasons.extend(splits.map(|problem| problem.finding("this node").problem));
         reasons

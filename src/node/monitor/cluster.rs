@@ -159,7 +159,12 @@ impl ClusterState {
         problems.extend(unreachable);
         problems.extend(self.peer_mismatch_problems(&live));
         let unresolved = self.unresolved_discovery_names.iter().cloned();
-        problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
+        let lacks_peers = live.is_empty() || self.unknown_node_count > 0;
+        problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound {
+            name,
+            why,
+            lacks_peers,
+        }));
         if self.is_node_isolated {
             let silence = self.silence.clone();
             problems.push(Problem::Alone { silence });
@@ -244,11 +249,17 @@ impl ClusterState {
             }
         }
         if let Some(mode) = self.mode {
-            let peers =
-                names(&|peer| peer.state == NodeState::Live && peer.mode.is_some_and(|other| other != mode));
+            let differs = |peer: &NodeView| {
+                peer.state == NodeState::Live && peer.mode.is_some_and(|other| other != mode)
+            };
+            let peers = names(&differs);
             if !peers.is_empty() {
-                let peers = join_names(peers.into_iter());
-                problems.push(Problem::ModesDiffer { peers, mode });
+                let is_local = |peer: &&NodeView| differs(peer) && peer.mode == Some(SyncMode::Local);
+                problems.push(Problem::ModesDiffer {
+                    peers: join_names(peers.into_iter()),
+                    mode,
+                    is_one_local: mode == SyncMode::Local || live.iter().any(is_local),
+                });
             }
         }
         problems

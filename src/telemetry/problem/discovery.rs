@@ -64,7 +64,7 @@ pub enum GossipMismatch {
 impl Silence {
     /// Returns the finding for `nodes` without any live peer.
     pub(super) fn alone_finding(&self, nodes: &str) -> Finding {
-        let mut problem = format!("{nodes} has no live peers and enforces limits on its own");
+        let mut problem = format!("{nodes} has no live peers and counts separately");
         if self.cause == SilenceCause::NoSeeds {
             problem +=
                 ": `sync.min_replicas` expects other nodes, but it has no seeds and gossips only on loopback";

@@ -5,6 +5,7 @@
 //!
 //! - `table`: every problem, with its description and remedy.
 //! - `burst_protection`, `discovery`, `service`: the details of three groups of problems.
+//! - `split`: the findings that mean that nodes count separately.
 //! - `finding`: the description for an operator.
 //! - `registry`: the current problems of one part of a node.
 //! - `wire`: the encoding in which problems are sent to peers.
@@ -23,6 +24,7 @@ mod discovery;
 mod finding;
 mod registry;
 mod service;
+mod split;
 mod table;
 mod wire;
 
@@ -31,5 +33,6 @@ pub use self::discovery::{GossipMismatch, MissingNode, Silence, SilenceCause};
 pub use self::finding::{Finding, Urgency, format_duration, join_names};
 pub use self::registry::{EVENT_TTL, Problems};
 pub use self::service::ServiceProblem;
+pub use self::split::Split;
 pub use self::table::Problem;
 pub use self::wire::{decode, encode};

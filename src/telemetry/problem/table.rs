@@ -61,10 +61,18 @@ pub enum Problem {
     AccessRulesDiffer { peers: String, routes: String },
     /// The clock of a peer is ahead, or behind if the offset is negative.
     ClocksDiffer { peer: String, offset_ms: i64 },
-    /// Peers use a different sync mode than this node's `mode`.
-    ModesDiffer { peers: String, mode: SyncMode },
-    /// A discovery name does not resolve.
-    NameNotFound { name: String, why: String },
+    /// Peers use a different sync mode than this node's `mode`. `is_one_local` is set if either side is in local mode.
+    ModesDiffer {
+        peers: String,
+        mode: SyncMode,
+        is_one_local: bool,
+    },
+    /// A discovery name does not resolve. `lacks_peers` is set if this node has no live peer, or knows fewer than it expects.
+    NameNotFound {
+        name: String,
+        why: String,
+        lacks_peers: bool,
+    },
     /// Members of the roster are unreachable.
     MemberMissing { missing: u64, members: u64 },
     /// These bounded rules deny all requests, because no reachable node has an allowance for the current window.
@@ -187,6 +195,9 @@ pub enum Problem {
 
 const UNIQUE_ID_REMEDY: &str =
     "give each process its own node ID (`node_id` or WEIR_NODE_ID), and restart it";
+const SAME_MODE_REMEDY: &str = "mode changes propagate within seconds; if this persists, give all nodes the same `sync.mode` and \
+    restart them, or run `weir mode MODE`";
+const NAME_REMEDY: &str = "fix the DNS record, or correct `cluster.seeds` and `cluster.dns`";
 
 /// Builds a [`Finding`] whose description is a format string.
 macro_rules! finding {
@@ -232,13 +243,13 @@ impl Problem {
             Self::DuplicateNodeId => finding!(
                 Now,
                 "duplicate-node-id",
-                "a newer process has the same node ID as {nodes}, so peers ignore the counts of the older one",
+                "a newer process has the same node ID as {nodes}, so peers ignore the older one, which counts separately",
                 UNIQUE_ID_REMEDY,
             ),
             Self::NodeIdReused { node, addresses } => finding!(
                 Now,
                 "duplicate-node-id",
-                "the node ID {node} is also in use at {addresses}, and peers count only the newest process",
+                "the node ID {node} is also in use at {addresses}, and peers ignore all but the newest process: the others count separately",
                 UNIQUE_ID_REMEDY,
             ),
             Self::ConfigurationDiffers { other_secret, .. } if !other_secret.is_empty() => Finding::new(
@@ -251,7 +262,7 @@ impl Problem {
                 "give all nodes the same `cluster.identity_secret` (WEIR_IDENTITY_SECRET), and restart those that you change",
             ),
             Self::ConfigurationDiffers { peers, .. } => Finding::new(
-                Soon,
+                Now,
                 "configuration-differs",
                 format!(
                     "rules or identity settings differ between {nodes} and {}: each enforces its own limits, and may count separately",
@@ -281,17 +292,37 @@ impl Problem {
                 ),
                 "synchronize both clocks with NTP",
             ),
-            Self::ModesDiffer { peers, mode } => finding!(
+            Self::ModesDiffer {
+                peers,
+                mode,
+                is_one_local: true,
+            } => finding!(
+                Now,
+                "modes-differ",
+                "the sync mode on {peers} is not {mode}: nodes in local mode count separately",
+                SAME_MODE_REMEDY,
+            ),
+            Self::ModesDiffer { peers, mode, .. } => finding!(
                 Soon,
                 "modes-differ",
                 "the sync mode on {peers} is not {mode}",
-                "mode changes propagate within seconds; if this persists, give all nodes the same `sync.mode` and restart them, or run `weir mode MODE`",
+                SAME_MODE_REMEDY,
             ),
-            Self::NameNotFound { name, why } => finding!(
+            Self::NameNotFound {
+                name,
+                why,
+                lacks_peers: true,
+            } => finding!(
+                Now,
+                "name-not-found",
+                "failed to resolve peer discovery name {name}: {why}; any node behind that name counts separately",
+                NAME_REMEDY,
+            ),
+            Self::NameNotFound { name, why, .. } => finding!(
                 Soon,
                 "name-not-found",
                 "failed to resolve peer discovery name {name}: {why}",
-                "fix the DNS record, or correct `cluster.seeds` and `cluster.dns`",
+                NAME_REMEDY,
             ),
             Self::MemberMissing { missing, members } => finding!(
                 Now,
@@ -459,7 +490,7 @@ impl Problem {
             Self::TooManyMembers => finding!(
                 Now,
                 "too-many-members",
-                "the member list of {nodes} is full, so some nodes are ignored and enforce limits separately",
+                "the member list of {nodes} is full, so some nodes are ignored and count separately",
                 "use fewer nodes or shorter node IDs, replace fewer nodes at once, or split the cluster",
             ),
             Self::SendQueueFull => finding!(
@@ -500,9 +531,9 @@ impl Problem {
                 Finding::new(urgency, condition.code(), problem, remedy)
             }
             Self::PeerServiceNotFound { why } => finding!(
-                Soon,
+                Now,
                 "peer-service-not-found",
-                "{nodes} cannot discover other replicas, so each replica admits the whole limit ({why})",
+                "{nodes} cannot discover other replicas, so each counts separately and admits the whole limit ({why})",
                 "set WEIR_PEER_SERVICE=NAME:PORT to the Service of the gRPC port, or WEIR_DNS to a headless Service; for a single \
                  replica, set WEIR_PEER_SERVICE=off",
             ),
@@ -614,7 +645,7 @@ fn largest_rule_suffix(rule: Option<&str>) -> String {
 fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_share: bool) -> Finding {
     let (effect, if_gone) = match has_share {
         false => (
-            "enforcing limits on its own",
+            "counting separately",
             format!("{RETIRE_REMEDY}, and this finding clears within 10 minutes"),
         ),
         true => (
