@@ -100,6 +100,7 @@ fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
         rule: window.rule.clone(),
         period: window.period.clone(),
         mode: window.mode,
+        rule_mode: window.mode,
         over_admission_ratio: window.excess_ratio,
     });
     let mut state = ClusterState::default();
@@ -179,8 +180,9 @@ fn overridden_mode_finding(mode: Option<SyncMode>, inputs: &StatusInputs) -> Opt
     let problem = format!(
         "the sync mode was set to {mode} at runtime with `weir mode`; the configured mode is {configured}"
     );
-    let remedy =
-        format!("revert with `weir mode {configured}`, or set `sync.mode: {mode}` in the configuration");
+    let remedy = format!(
+        "revert with `weir mode {configured}`, or set `sync.mode: {mode}` on all nodes and restart them"
+    );
     Some(Finding::new(Urgency::Soon, "mode-overridden", problem, remedy))
 }
 
@@ -188,7 +190,7 @@ fn unhealthy_upstream_findings(metrics: &Metrics) -> impl Iterator<Item = Findin
     let unhealthy = metrics.upstreams.iter().filter(|upstream| upstream.panic);
     unhealthy.map(|upstream| {
         let problem = format!("upstream {} has no healthy endpoints", upstream.name);
-        let remedy = "restore its endpoints; until then, requests are sent to all of them and may fail";
+        let remedy = "restore its endpoints, or correct its `health` check and reload; until then, requests are sent to all of them and may fail";
         Finding::new(Urgency::Now, "upstream-down", problem, remedy)
     })
 }
@@ -224,7 +226,9 @@ fn overridden_limits_finding(changed: &[RuleView]) -> Option<Finding> {
         true => {
             "no action needed: the runtime change expires automatically; to revert now, run `weir limits unset RULE`"
         }
-        false => "copy permanent changes into the configuration, then run `weir limits unset RULE`",
+        false => {
+            "copy permanent changes into the configuration and reload, then run `weir limits unset RULE`"
+        }
     };
     let problem = format!("limits changed at runtime: {}", join_names(changes));
     Some(Finding::new(Urgency::Note, "limits-changed", problem, remedy))

@@ -105,7 +105,7 @@ impl fmt::Display for Problem {
                 rules.join(", ")
             ),
             Self::TableFull => f.write_str(
-                "counters, bans or token bucket levels were dropped for lack of room; increase `limits.max_keys`",
+                "counters, bans or token bucket levels were dropped for lack of room; raise `limits.max_keys`, and restart",
             ),
             Self::PeersUnreachable(peers) => write!(
                 f,

@@ -68,6 +68,8 @@ pub struct ExceededLimit {
     pub period: String,
     /// The sync mode of the window.
     pub mode: SyncMode,
+    /// The sync mode that the rule has now.
+    pub rule_mode: SyncMode,
     /// The largest excess of a key, as a fraction of the limit.
     pub over_admission_ratio: f64,
 }
@@ -273,6 +275,8 @@ impl ExceededLimit {
             rule: self.rule.clone(),
             period: self.period.clone(),
             percent: (self.over_admission_ratio * 100.0).round() as u64,
+            window_mode: self.mode,
+            rule_mode: self.rule_mode,
         })
     }
 }
@@ -303,6 +307,7 @@ fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<ExceededLimit>
             rule: rule.name.clone(),
             period: period.to_string(),
             mode: window.mode,
+            rule_mode: rule.mode_in(limiter.mode()),
             over_admission_ratio: (window.most - window.limit) as f64 / window.limit.max(1) as f64,
         })
     });

@@ -10,6 +10,9 @@ use super::finding::{Finding, Urgency};
 /// The minimum time to wait for a lease, in round trips. Getting a lease takes up to two round trips, and the rest is a margin.
 const LEASE_WAIT_ROUND_TRIPS_MIN: f64 = 2.5;
 
+const NEWEST_FRAMES_REMEDY: &str =
+    "finish the upgrade, then remove `sync.frame_version` from all nodes and restart them";
+
 /// Why a burst can exceed a limit in gossip mode.
 // This enum is public API, so further reasons are variants of `Problem`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -92,12 +95,12 @@ impl Degradation {
             Self::LargeDatagramsDropped => (
                 Urgency::Now,
                 format!("large datagrams from {nodes} to {peers} are dropped"),
-                "fix the MTU of the path, or lower `sync.datagram_bytes` on all nodes",
+                "fix the MTU of the path, or lower `sync.datagram_bytes` on all nodes and restart them",
             ),
             Self::WaitTooShort => (
                 Urgency::Soon,
                 format!("`sync.confirmation_wait` on {nodes} is shorter than 2.5 round trips to {peers}"),
-                "remove the setting or raise it; the metric weir_peer_round_trip_seconds has the round-trip times",
+                "remove the setting or raise it, and restart; the metric weir_peer_round_trip_seconds has the round-trip times",
             ),
             Self::ServiceWaitTooShort => (
                 Urgency::Soon,
@@ -109,14 +112,14 @@ impl Degradation {
             Self::OldFrameVersion => (
                 Urgency::Note,
                 format!("{nodes} cannot exchange leases with {peers}, which requires frame version 5"),
-                "finish the upgrade, and remove `sync.frame_version` from the configuration",
+                NEWEST_FRAMES_REMEDY,
             ),
             Self::LimitsNotShared => (
                 Urgency::Now,
                 format!(
                     "{nodes} enforces `rate` and `concurrent` separately from {peers}, because sharing them requires frame version 5"
                 ),
-                "finish the upgrade, and remove `sync.frame_version` from the configuration",
+                NEWEST_FRAMES_REMEDY,
             ),
             Self::Timeouts => (
                 Urgency::Note,

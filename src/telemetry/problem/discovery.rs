@@ -81,13 +81,15 @@ impl Silence {
             None => (
                 Urgency::Note,
                 String::new(),
-                format!("no action needed for a spare, retired or starting node; otherwise, {remedy}"),
+                format!(
+                    "if the address is spare or retired, this note stays until you {RETIRE_REMEDY}; otherwise, {remedy}"
+                ),
             ),
             Some(MissingNode::BelowMinimum { nodes, nodes_min }) => (
                 Urgency::Now,
                 format!(", and the cluster has only {nodes} of {nodes_min} nodes (`sync.min_replicas`)"),
                 format!(
-                    "{remedy}; if the cluster is meant to be smaller, lower `sync.min_replicas` and restart"
+                    "{remedy}; if the cluster is meant to be smaller, lower `sync.min_replicas`, {RETIRE_REMEDY}"
                 ),
             ),
             Some(MissingNode::Lost) => (
@@ -146,7 +148,7 @@ impl GossipMismatch {
         match mismatch {
             Some(Self::Key) => (
                 "gossip key",
-                "give all nodes the same gossip key (`cluster.key_file` or WEIR_GOSSIP_KEY)",
+                "give all nodes the same gossip key (`cluster.key_file` or WEIR_GOSSIP_KEY); only new contents of the key file apply without a restart",
             ),
             Some(Self::ClusterId) => (
                 "cluster ID",

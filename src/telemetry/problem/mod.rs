@@ -5,6 +5,7 @@
 //!
 //! - `table`: every problem, with its description and remedy.
 //! - `burst_protection`, `discovery`, `service`: the details of three groups of problems.
+//! - `causes`: the remedies for each cause of a failed reload or a failing upstream.
 //! - `split`: the findings that mean that nodes count separately.
 //! - `finding`: the description for an operator.
 //! - `registry`: the current problems of one part of a node.
@@ -20,6 +21,7 @@
 //!      `ProxyMetrics::problems`, and the gateway uses `Monitor::problem_set`.
 
 mod burst_protection;
+mod causes;
 mod discovery;
 mod finding;
 mod registry;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use weir_rules::SyncMode;
 
 use super::burst_protection::Degradation;
+use super::causes::{reload_remedy, upstream_remedy};
 use super::discovery::{GossipMismatch, MissingNode, RETIRE_REMEDY, Silence};
 use super::finding::Urgency::{Note, Now, Soon};
 use super::finding::{Finding, format_duration, join_names};
@@ -85,11 +86,14 @@ pub enum Problem {
     BoundedModePending { rules: String, until: String },
     /// An operator has given up the guarantee of the current windows of these rules.
     GuaranteeSuspended { rules: String },
-    /// The audit found that a rule exceeded its limit in the last completed window.
+    /// The audit found that a rule exceeded its limit in the last completed window. That window had `window_mode`, and the
+    /// rule now has `rule_mode`.
     LimitExceeded {
         rule: String,
         period: String,
         percent: u64,
+        window_mode: SyncMode,
+        rule_mode: SyncMode,
     },
 
     // Enforcement on one node.
@@ -197,7 +201,10 @@ const UNIQUE_ID_REMEDY: &str =
     "give each process its own node ID (`node_id` or WEIR_NODE_ID), and restart it";
 const SAME_MODE_REMEDY: &str = "mode changes propagate within seconds; if this persists, give all nodes the same `sync.mode` and \
     restart them, or run `weir mode MODE`";
-const NAME_REMEDY: &str = "fix the DNS record, or correct `cluster.seeds` and `cluster.dns`";
+const NAME_REMEDY: &str = "fix the DNS record, or correct `cluster.seeds` and `cluster.dns` and restart";
+/// A reload cannot resize the table, and every node holds the counters of the whole cluster.
+const LARGER_TABLE_REMEDY: &str =
+    "raise `limits.max_keys` and the memory limit on all nodes, and restart them";
 
 /// Builds a [`Finding`] whose description is a format string.
 macro_rules! finding {
@@ -227,7 +234,9 @@ impl Problem {
                 Note,
                 "node-given-up",
                 "{node} is unreachable and was removed from the roster",
-                "no action needed if it has stopped; this finding clears after 10 minutes",
+                format!(
+                    "if it has stopped and is still listed, {RETIRE_REMEDY}; this finding clears within 10 minutes"
+                ),
             ),
             Self::Alone { silence } => silence.alone_finding(nodes),
             Self::SeedSilent { silence, missing } => silence.seed_finding(nodes, *missing),
@@ -268,10 +277,10 @@ impl Problem {
                     "rules or identity settings differ between {nodes} and {}: each enforces its own limits, and may count separately",
                     join_names(peers.iter().cloned())
                 ),
-                "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
+                "deploy the same configuration to all nodes and reload (SIGHUP), or restart for flags, environment variables and `bounded.skew`; `weir check --json` prints the digest that must match",
             ),
             Self::CredentialsDiffer { peers } => finding!(
-                Soon,
+                Now,
                 "credentials-differ",
                 "consumers or credentials differ between {nodes} and {peers}: a revoked key or password may still work on some nodes",
                 "deploy the same configuration, consumers file and secrets to all nodes and reload each (SIGHUP); changed environment variables need a restart",
@@ -364,11 +373,16 @@ impl Problem {
                 rule,
                 period,
                 percent,
+                window_mode,
+                rule_mode,
             } => finding!(
                 Soon,
                 "limit-exceeded",
                 "rule {rule} exceeded its limit by {percent}% in the last completed window ({period})",
-                "check for network partitions; use bounded mode if the limit must never be exceeded",
+                format!(
+                    "{}; this finding clears after the next window that keeps the limit",
+                    excess_remedy(*window_mode, *rule_mode)
+                ),
             ),
 
             Self::BurstProtectionDegraded { reason, peers } => reason.finding(nodes, peers),
@@ -400,7 +414,7 @@ impl Problem {
                 Now,
                 "client-limits-not-enforced",
                 "client limits of rule {rules} have no effect on {nodes}: the rule is in bounded mode, or no longer has a limit of that period",
-                "list them with `weir limits clients`, and set them again or remove them",
+                "list them with `weir limits clients`, and run `weir limits unset RULE --client CLIENT` for each; unless the rule is in bounded mode, you can set them again with one of its periods",
             ),
             Self::PeersIgnoreClients { peers } => finding!(
                 Now,
@@ -412,13 +426,13 @@ impl Problem {
                 Now,
                 "concurrency-not-enforced",
                 "requests on {nodes} do not count toward the concurrency limit of rule {rules}: forward auth, the rate limit service and `check` of embedded nodes hold no slots",
-                "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
+                "remove `concurrent` from the rule and reload, or run `weir limits unset RULE` if it was set at runtime; if you give the application or calling proxy its own rule instead, this finding clears after 5 minutes",
             ),
             Self::ForwardAuthIncomplete { why } => finding!(
                 Soon,
                 "forward-auth-incomplete",
                 "a limit on {nodes} is not enforced as written: {why}",
-                "run `weir check` for all such limits and their remedies",
+                "run `weir check` for all such limits, apply its remedies, and reload",
             ),
             Self::CheckIncomplete { why } => finding!(
                 Soon,
@@ -452,7 +466,9 @@ impl Problem {
                     "the counter table on {nodes} is full, so limits are less exact{}",
                     largest_rule_suffix(largest_rule.as_deref())
                 ),
-                "increase `limits.max_keys` and the memory limit; this finding clears 5 minutes after the last counter was evicted or rejected",
+                format!(
+                    "{LARGER_TABLE_REMEDY}; otherwise, this finding clears 5 minutes after the last counter was evicted or rejected"
+                ),
             ),
             Self::CountsMerged { largest_rule } => Finding::new(
                 Now,
@@ -461,68 +477,78 @@ impl Problem {
                     "the counter table on {nodes} is several times too small, so new clients can be denied early{}",
                     largest_rule_suffix(largest_rule.as_deref())
                 ),
-                "increase `limits.max_keys` and the memory limit, or count by a value that clients cannot invent; the effect ends with the window",
+                format!(
+                    "{LARGER_TABLE_REMEDY}, or count by a value that clients cannot invent; the effect ends with the window, and this finding clears 5 minutes after the last merged count"
+                ),
             ),
             Self::TableExceedsMemory { max_keys, fitting } => finding!(
                 Soon,
                 "table-exceeds-memory",
                 "{max_keys} counters (`limits.max_keys`) do not fit the memory budget of {nodes}, so a crowd of clients can exhaust its memory",
-                format!("raise the memory limit or set `limits.max_keys` to {fitting}, and restart"),
+                format!(
+                    "set `limits.max_keys` to {fitting} or raise the memory limit, and restart; if `proxy.memory_bytes_max` sets the budget, raise that too, and reload"
+                ),
             ),
             Self::TooManyWindows => finding!(
                 Now,
                 "too-many-windows",
                 "too many windows are in use on {nodes}, so requests were denied or counts of peers ignored",
-                "use fewer rules with windows below ten seconds, or move rules to another cluster",
+                "use fewer rules with windows below ten seconds, or move rules to another cluster; this finding clears 5 minutes after the last rejected window",
             ),
             Self::CountSaturated => finding!(
                 Now,
                 "count-saturated",
                 "a client is denied below its limit on {nodes}: its hits, including refunded ones, have reached 2^40",
-                "reset the client with `weir limits reset`; count in larger units, or use a shorter window",
+                "reset the client with `weir limits reset`; count in larger units, or use a shorter window; this finding clears 5 minutes after the last such denial",
             ),
             Self::TooManyReplicas => finding!(
                 Now,
                 "too-many-replicas",
                 "more than 30,720 former processes have counts in current windows, so {nodes} ignores some and clients can exceed their limits",
-                "restart nodes less often, or use shorter windows; the effect ends with the longest window",
+                "restart nodes less often, or use shorter windows; the effect ends with the longest window, and this finding clears 5 minutes after the last ignored count",
             ),
             Self::TooManyMembers => finding!(
                 Now,
                 "too-many-members",
                 "the member list of {nodes} is full, so some nodes are ignored and count separately",
-                "use fewer nodes or shorter node IDs, replace fewer nodes at once, or split the cluster",
+                "use fewer nodes or shorter node IDs, replace fewer nodes at once, or split the cluster; this finding clears 5 minutes after the last ignored member",
             ),
             Self::SendQueueFull => finding!(
                 Now,
                 "send-queue-full",
                 "{nodes} cannot send counts as fast as they change, so peers learn of them late",
-                "give the node more CPU or network bandwidth, or split the cluster",
+                "give the node more CPU or network bandwidth, or split the cluster; this finding clears 5 minutes after the last dropped frame",
             ),
             Self::BansDropped => finding!(
                 Now,
                 "bans-dropped",
                 "some clients were not banned because the counter table on {nodes} has no room for more bans",
-                "increase `limits.max_keys`, or shorten `ban.for`; this finding clears 5 minutes after the last dropped ban",
+                format!(
+                    "{LARGER_TABLE_REMEDY}; or shorten `ban.for` and reload, and this finding clears 5 minutes after the last dropped ban"
+                ),
             ),
             Self::KeysOverflow { rules } => finding!(
                 Now,
                 "keys-overflow",
                 "requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys",
-                "increase `limits.max_keys`; this finding clears 5 minutes after the last such denial",
+                format!(
+                    "{LARGER_TABLE_REMEDY}; otherwise, this finding clears 5 minutes after the last such denial"
+                ),
             ),
             Self::BucketsDropped => finding!(
                 Now,
                 "buckets-dropped",
                 "some token buckets may have refilled early because {nodes} had no room for their levels",
-                "increase `limits.max_keys`; this finding clears 5 minutes after the last dropped level",
+                format!(
+                    "{LARGER_TABLE_REMEDY}; otherwise, this finding clears 5 minutes after the last dropped level"
+                ),
             ),
 
             Self::ReloadRefused { why } => finding!(
                 Soon,
                 "reload-refused",
                 "configuration reload failed on {nodes}; the previous configuration is still active: {why}",
-                "fix the configuration and reload before any node restarts; the node's log lists all errors",
+                reload_remedy(why),
             ),
             Self::Service { condition, detail } => {
                 let (effect, remedy) = condition.texts();
@@ -542,14 +568,14 @@ impl Problem {
                 Soon,
                 "snapshot-write-failed",
                 "{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}",
-                "check the free space and the permissions of the directory of `limits.snapshot.path`",
+                "check the free space and the permissions of the directory of `limits.snapshot.path`; this finding clears with the next write, within `limits.snapshot.interval`",
             ),
             Self::SnapshotUnreadable { file, why } => finding!(
                 Soon,
                 "snapshot-unreadable",
                 "{nodes} started without the quotas, usage or bans in {file}: {why}",
-                "if `cluster.id` or the identity secret is wrong, correct it and restart, which loads the file; otherwise \
-                 remove the `*.unreadable-*` files",
+                "if `cluster.id` or the identity secret is wrong, correct it and restart, which loads the file; after that, or if \
+                 the file is damaged, remove the `*.unreadable-*` files; this finding clears with the next snapshot",
             ),
 
             Self::PolicyNotEnforced { name, why } => finding!(
@@ -576,26 +602,25 @@ impl Problem {
                 Soon,
                 "certificate-refused",
                 "certificate reload failed on {nodes}; the previous certificates are still active",
-                "run `weir check` on the affected nodes to see the error",
+                "run `weir check` on the affected nodes to see the error, and fix the files; they are reloaded without a restart",
             ),
             Self::UpstreamFails { name, why } => finding!(
                 Now,
                 "upstream-fails",
                 "upstream {name} fails on {nodes}: {why}",
-                "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
-                 gets a response, or after a minute without requests, but not while a host name is missing",
+                upstream_remedy(why),
             ),
             Self::SigningKeysMissing { url, why } => finding!(
                 Now,
                 "signing-keys-missing",
                 "tokens get 503 on {nodes}, because the signing keys at {url} cannot be fetched: {why}",
-                "check the URL, its CA and `HTTPS_PROXY`; do not restart nodes that still have the keys",
+                "check the URL, its CA and `HTTPS_PROXY`; do not restart nodes that still have the keys; Weir tries again within a minute",
             ),
             Self::SigningKeysStale { url, why } => finding!(
                 Soon,
                 "signing-keys-stale",
                 "the signing keys at {url} cannot be refreshed on {nodes}: {why}",
-                "check the issuer; cached keys remain in use until the node restarts",
+                "check the issuer; cached keys remain in use until the node restarts, and Weir tries again within a minute",
             ),
             Self::AuthStale => finding!(
                 Soon,
@@ -607,19 +632,19 @@ impl Problem {
                 Note,
                 "rule-evadable",
                 "a limit or access rule on {nodes} may not work as intended: {why}",
-                "run `weir check` for all warnings and their remedies",
+                "run `weir check` for all warnings, apply its remedies, and reload",
             ),
             Self::ProxyNotTrusted { address } => finding!(
                 Soon,
                 "proxy-not-trusted",
                 "{address} forwards requests to {nodes} but is not a trusted proxy, so IP limits and allowlists treat all of its clients as one",
-                "if it is your load balancer or CDN, add its address range to `proxy.trusted_proxies` (--trusted-proxy)",
+                "if it is your load balancer or CDN, add its address range to `proxy.trusted_proxies` (--trusted-proxy) and reload, or restart if it keeps its connections open; otherwise, this finding clears 5 minutes after the last such request",
             ),
             Self::ClientIpUnusable => finding!(
                 Soon,
                 "client-ip-unusable",
                 "trusted proxies send no usable client address to {nodes}, so IP limits, exemptions and allowlists apply to the proxy's address",
-                "make the proxies set `X-Forwarded-For`, or name their header in `proxy.client_ip_header`; this finding clears after 5 minutes without such requests",
+                "make the proxies set `X-Forwarded-For`, and this finding clears after 5 minutes; or name their header in `proxy.client_ip_header` and reload, or restart if they keep their connections open",
             ),
             Self::ConnectionsFull => finding!(
                 Now,
@@ -633,6 +658,21 @@ impl Problem {
                 "requests were rejected or connections closed on {nodes} to stay within the memory budget",
                 "raise the memory limit or `proxy.memory_bytes_max`, or add nodes; this finding clears 5 minutes after the last rejection",
             ),
+        }
+    }
+}
+
+fn excess_remedy(window_mode: SyncMode, rule_mode: SyncMode) -> &'static str {
+    match (window_mode, rule_mode) {
+        (SyncMode::Bounded, _) => {
+            "bounded mode keeps a limit only if `when_without_share` and `overflow` are `deny`, `bounded.min_roster` is `all`, \
+             clocks agree and no running node is forgotten: correct these, and restart after a change of `bounded`"
+        }
+        (_, SyncMode::Bounded) => {
+            "no action needed: that window did not have the guarantee of bounded mode, which the rule now uses"
+        }
+        _ => {
+            "check for network partitions; use bounded mode for the rule if its limit must never be exceeded"
         }
     }
 }
