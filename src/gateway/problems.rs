@@ -21,6 +21,21 @@ pub(super) fn config_problems(config: &Config) -> Arc<Vec<Problem>> {
     Arc::new(evasion.into_iter().chain(gap).collect())
 }
 
+/// Clears the problems with client addresses if a reload has changed their settings. They return with new evidence.
+pub(super) fn review_client_ip_problems(proxy: &ProxyMetrics, previous: &Config, next: &Config) {
+    if previous.proxy.trusted_proxies == next.proxy.trusted_proxies
+        && previous.client_ip_header() == next.client_ip_header()
+    {
+        return;
+    }
+    // A detection discards the evidence, which dates from the previous settings.
+    let _ = (proxy.detect_untrusted_proxy(), proxy.detect_missing_client_ip());
+    let address = String::new();
+    for problem in [Problem::ProxyNotTrusted { address }, Problem::ClientIpUnusable] {
+        proxy.problems().set_active(problem, false);
+    }
+}
+
 /// The parts that are polled for problems.
 pub(super) struct ProblemSources {
     pub(super) reloads: Arc<ReloadStats>,

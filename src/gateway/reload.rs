@@ -235,10 +235,10 @@ impl Gateway {
         next.wait_for_dns().await;
         let follower = self.ratelimit.as_ref().map(RatelimitService::reload_callback);
         let active = Arc::clone(&self.config);
-        let limiter = Arc::clone(&self.node_parts.limiter);
+        let parts = Arc::clone(&self.node_parts);
         // Once started, this runs to completion even if the caller is cancelled.
         let publish = move || {
-            log_rule_changes(&limiter, &active.load_full(), &bound, wall_clock(), || {
+            log_rule_changes(&parts.limiter, &active.load_full(), &bound, wall_clock(), || {
                 next.publish();
                 // The limiter has its rules now.
                 if let Some(follow) = follower {
@@ -246,6 +246,8 @@ impl Gateway {
                 }
             });
             weir_telemetry::log::set_filter(&filter);
+            super::problems::review_client_ip_problems(&parts.proxy_metrics, &active.load(), &bound);
+            parts.monitor.check_table_size(&bound);
             active.swap(Arc::new(bound)).digest()
         };
         let previous = tokio::task::spawn_blocking(publish).await?;

@@ -12,7 +12,6 @@ use weir_core::decide::Limiter;
 use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::clock::{since_epoch, wall_clock};
 use weir_telemetry::metrics::micros;
-use weir_telemetry::problem::Problem;
 
 use crate::decision::announce::{FlushFuture, GossipWaker};
 use crate::memory::usage::default_budget_bytes;
@@ -128,11 +127,7 @@ impl Startup {
         let cluster = Arc::new(cluster);
         let (this, handle) = (replica.clone(), Arc::clone(&cluster));
         let monitor = Monitor::new(config, this, Arc::clone(&limiter), handle, sources);
-        if let Some(fitting) = config.recommended_size_if_oversized(memory_budget_bytes(config)) {
-            let max_keys = config.limits.max_keys;
-            let problem = Problem::TableExceedsMemory { max_keys, fitting };
-            monitor.problem_set().set_active(problem, true);
-        }
+        monitor.check_table_size(config);
         let monitor = Arc::new(monitor);
         let mut monitoring = JoinSet::new();
         monitoring.spawn(Arc::clone(&monitor).run());
@@ -193,6 +188,6 @@ impl Node {
     }
 }
 
-fn memory_budget_bytes(config: &Config) -> u64 {
+pub(crate) fn memory_budget_bytes(config: &Config) -> u64 {
     config.proxy.memory_bytes_max.unwrap_or_else(default_budget_bytes)
 }

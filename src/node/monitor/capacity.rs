@@ -3,13 +3,16 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use weir_config::Config;
 use weir_core::UnixMillis;
 use weir_core::decide::{DenialReason, Limiter};
 use weir_core::table::CapacityLoss;
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Problem, Problems, join_names};
 
+use super::Monitor;
 use crate::counts::DecisionCounts;
+use crate::lifecycle::memory_budget_bytes;
 
 /// The capacity of the counter table, the number of bans issued, and the totals of state dropped at a size limit since startup.
 pub struct CapacityStats {
@@ -80,6 +83,18 @@ impl CapacityStats {
             bucket_levels_dropped: limiter.counters().bucket_levels_dropped(),
             capacity_denials_by_rule: overflow_denials.collect(),
         }
+    }
+}
+
+impl Monitor {
+    /// Reports whether a full counter table exceeds the memory budget of `config`, which a reload can change.
+    pub fn check_table_size(&self, config: &Config) {
+        let fitting = config.recommended_size_if_oversized(memory_budget_bytes(config));
+        let problem = Problem::TableExceedsMemory {
+            max_keys: config.limits.max_keys,
+            fitting: fitting.unwrap_or_default(),
+        };
+        self.problem_set.set_active(problem, fitting.is_some());
     }
 }
 
