@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [advisories, features, macos, api, install, upgrades, customers, monitoring, protocols, proxies, controller, properties, tenants, tables, soak, faults, differential, bounded, mutations, packages, image, dockerfile, fuzzing]
+        step: [advisories, features, macos, api, install, upgrades, customers, findings, monitoring, protocols, proxies, controller, properties, tenants, tables, soak, faults, differential, bounded, mutations, packages, image, dockerfile, fuzzing]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     # The tests need root on Debian, network namespaces, Podman and systemd-nspawn.

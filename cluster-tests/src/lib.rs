@@ -10,6 +10,7 @@
 //! - [`discovery`]: pods and hosts that find each other through a real DNS server.
 //! - [`api_server`]: a fake Kubernetes API server.
 //! - [`faults`]: random faults, and the oracle for their effects.
+//! - [`remedies`]: provokes a finding of `weir status`, and follows its remedy.
 //! - [`wait`] polls for conditions, and [`prerequisite`] skips the tests that cannot run.
 
 #![expect(
@@ -29,6 +30,7 @@ pub mod host;
 pub mod http_client;
 pub mod node;
 pub mod prerequisite;
+pub mod remedies;
 pub mod upstream;
 pub mod wait;
 

@@ -31,6 +31,7 @@ pub struct Node {
     admin_address: SocketAddr,
     gossip_address: SocketAddr,
     advertised_addr: SocketAddr,
+    subcommand: &'static str,
     args: Vec<String>,
     environment: Vec<(String, String)>,
     /// The command line prefix that runs the node on another host, if any.
@@ -54,6 +55,7 @@ impl Node {
             admin_address: admin,
             gossip_address: gossip,
             advertised_addr: gossip,
+            subcommand: "run",
             args: Vec::new(),
             environment: Vec::new(),
             command_prefix: Vec::new(),
@@ -83,6 +85,33 @@ impl Node {
         node.is_pod = false;
         let beyond_loopback = ["--admin-token", ADMIN_TOKEN, "--insecure-gossip"];
         node.with_args(beyond_loopback.map(str::to_owned))
+    }
+
+    /// Makes the node a replica of `weir ratelimit` without peer discovery. It serves gRPC at its proxy address, and reads the
+    /// files in `ID/config` below its directory.
+    pub(crate) fn into_ratelimit_service(mut self) -> Self {
+        let port = || ports::reserve_port().port().to_string();
+        let loopback = || self.proxy_address.ip().to_string();
+        let variables = [
+            ("WEIR_NODE_ID", self.id.clone()),
+            ("WEIR_ADMIN", self.admin_address.to_string()),
+            ("WEIR_GOSSIP", self.gossip_address.to_string()),
+            ("WEIR_PEER_SERVICE", "off".to_owned()),
+            ("GRPC_HOST", loopback()),
+            ("GRPC_PORT", self.proxy_address.port().to_string()),
+            ("HOST", loopback()),
+            ("PORT", port()),
+            ("DEBUG_HOST", loopback()),
+            ("DEBUG_PORT", port()),
+            ("USE_STATSD", "false".to_owned()),
+            ("RUNTIME_ROOT", self.directory.display().to_string()),
+            ("RUNTIME_SUBDIRECTORY", self.id.clone()),
+            ("RUNTIME_WATCH_ROOT", "false".to_owned()),
+        ];
+        self.environment
+            .extend(variables.map(|(name, value)| (name.to_owned(), value)));
+        (self.subcommand, self.is_pod) = ("ratelimit", true);
+        self
     }
 
     /// Takes the listen address from the configuration file instead of a flag.
@@ -157,7 +186,7 @@ impl Node {
         let mut command = self.command_prefix.iter().map(String::as_str).chain([weir]);
         let child = Command::new(command.next().expect("the binary at least"))
             .args(command)
-            .arg("run")
+            .arg(self.subcommand)
             .args(self.identity_flags())
             .args(&self.args)
             // The node must not inherit settings from the test's environment.

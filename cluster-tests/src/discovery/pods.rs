@@ -221,7 +221,7 @@ impl Pods {
     }
 }
 
-pub(super) fn generate_gossip_key() -> String {
+pub(crate) fn generate_gossip_key() -> String {
     let gossip_key = String::from_utf8(binary::run_weir(&["keygen"]).stdout);
     gossip_key.expect("a key is text").trim_end().to_owned()
 }

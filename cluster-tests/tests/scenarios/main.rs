@@ -8,11 +8,13 @@
 //! - `lifecycle`: shutdown, restarts and snapshots.
 //! - `configuration`: configuration files and reloads.
 //! - `admin`: the admin API and its commands.
+//! - `findings`: the remedy of each finding of `weir status` works.
 //! - `kubernetes`: DNS discovery, scaling and the controller.
 
 mod admin;
 mod bounded;
 mod configuration;
+mod findings;
 mod gossip;
 mod hosts;
 mod kubernetes;

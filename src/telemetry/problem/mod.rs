@@ -12,13 +12,15 @@
 //! - `wire`: the encoding in which problems are sent to peers.
 //!
 //! # Adding a problem
-//! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`.
+//! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`. If nodes then count separately, add it to
+//!    `split.rs`.
 //! 2. Raise the problem by polling or directly:
 //!    - To poll the limiter or the cluster, return the problem from `Monitor::detect_problems` in `weir-node`. For other parts
 //!      of the gateway, use `src/gateway/problems.rs`. Both run every second. On the request path, only increment a counter,
 //!      and let the polling code pass the total to [`Problems::raise_if_increased`].
 //!    - To raise it directly, call [`Problems::set_active`] or [`Problems::raise_event`]. The proxy uses
 //!      `ProxyMetrics::problems`, and the gateway uses `Monitor::problem_set`.
+//! 3. Add a row for each cause to `cluster-tests/tests/scenarios/findings`, which follows the remedy.
 
 mod burst_protection;
 mod causes;

@@ -4,9 +4,12 @@
 //! - `seeds`: listed nodes that do not answer.
 //! - `unreachable`: a peer that cannot be reached costs the others nothing.
 //! - `mistakes`: each common mistake has a diagnosis, and a remedy that works.
+//! - `names`: the same for DNS names. These tests need the feature `slow`.
 
 mod addresses;
 mod mistakes;
+#[cfg(feature = "slow")]
+mod names;
 mod seeds;
 #[cfg(target_os = "linux")]
 mod unreachable;

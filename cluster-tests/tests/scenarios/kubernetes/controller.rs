@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use cluster_tests::api_server::{Name, Server, kubeconfig};
+use cluster_tests::admin::fetch_finding_codes;
+use cluster_tests::api_server::{Fault, Name, Server, kubeconfig};
 use cluster_tests::clients::load_balancer::Endpoints;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::host::clock;
@@ -286,6 +287,35 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
             .await,
         Ok(1.0)
     );
+
+    let rule = json!({"windows": ["1/year"]});
+    let limits = json!({"spec": {"targetRefs": [{"kind": "Service", "name": "app"}], "rules": [rule]}});
+    server.put_object("LimitPolicy", "shop", "five", limits);
+    await_finding(node, "policy-not-enforced", false).await;
+}
+
+#[tokio::test]
+async fn a_missing_permission_is_reported_until_it_is_granted() {
+    cluster_tests::require!(Namespaces);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch_cluster(folder.path()).await;
+    let server = Server::start_at(api_server_address(), None).await;
+    server.set_fault("Service", Fault::Status(403));
+    put_gateway_and_route(&server, cluster.upstream.address());
+    await_finding(&cluster.nodes[0], "kubernetes-forbidden", true).await;
+    server.set_fault("Service", None);
+    cluster.await_formed().await;
+    await_finding(&cluster.nodes[0], "kubernetes-forbidden", false).await;
+}
+
+async fn await_finding(node: &Node, code: &str, is_expected: bool) {
+    wait_until(code, DEADLINE, async || {
+        let codes = fetch_finding_codes(node.admin_address()).await?;
+        (codes.iter().any(|it| it == code) == is_expected)
+            .then_some(())
+            .ok_or(format!("{codes:?}"))
+    })
+    .await;
 }
 
 #[tokio::test]
