@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_cluster::Member;
-use weir_core::decide::Limiter;
+use weir_config::Config;
+use weir_core::decide::{Limiter, Rules};
 use weir_core::gossip::LinkState;
 use weir_core::lease::{LeaseHealth, LeaseIncident, lease_incidents};
 use weir_core::replica::ReplicaId;
-use weir_core::{SyncMode, UnixMillis};
+use weir_core::{CountBy, SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Degradation, Problem, join_names};
 
@@ -90,6 +91,7 @@ impl LeaseStats {
         let uses = |mode| rules.iter().any(|(_, rule)| rule.mode_in(limiter.mode()) == mode);
         let (uses_leases, is_bounded) = (uses(SyncMode::Gossip), uses(SyncMode::Bounded));
         let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
+        let service_wait = service_wait.filter(|_| descriptors_use_leases(&rules, limiter.mode()));
         // Bounded mode needs no leases, but transfers its allowance over the same links.
         let links = health
             .links
@@ -159,4 +161,16 @@ impl LeaseStats {
         }
         problems
     }
+}
+
+/// Returns whether Envoy's calls wait for leases. The hidden rules for limits in a call never use bounded mode, so they decide
+/// only if no descriptor has a configured limit.
+fn descriptors_use_leases(rules: &Rules, mode: SyncMode) -> bool {
+    let mut configured = rules
+        .iter()
+        .filter(|(_, rule)| {
+            rule.count_by == CountBy::Descriptor && !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX)
+        })
+        .peekable();
+    configured.peek().is_none() || configured.any(|(_, rule)| rule.mode_in(mode) == SyncMode::Gossip)
 }
