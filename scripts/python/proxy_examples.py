@@ -123,9 +123,10 @@ class Deployment(ExitStack):
             text = text.replace("http {", f"http {{ access_log off; {paths}", 1).replace("/var/cache", str(home))
             argv = ["/usr/sbin/nginx", "-e", "stderr", "-c", file, "-g", f"daemon off; pid {home}/pid;"]
         else:
-            flags = re.findall(r"`traefik (--.*?)FILE`", PAGE.read_text())[0]
+            page = (root() / "docs/with-traefik.md").read_text()
+            flags = re.findall(r"`traefik (--.*?)FILE`", page)[0]
             argv = ["traefik", *f"{self.localize(flags, ports=ports)}{file}".split(), "--global.checknewversion=false"]
-            argv.append(re.findall(r"`(--\S+)RANGES`", PAGE.read_text())[0] + CDN)
+            argv.append(re.findall(r"`(--\S+)RANGES`", page)[0] + CDN)
         file.write_text(text)
         return self.start(file.stem, argv, {"XDG_CONFIG_HOME": str(home), "XDG_DATA_HOME": str(home)}), address
 

@@ -1,4 +1,4 @@
-"""The manual as `scripts/book` has built it: its tables fit, and its search finds what users of other proxies ask for."""
+"""The manual as `scripts/book` has built it: its tables fit, and its search knows other proxies' words."""
 
 from __future__ import annotations
 
