@@ -12,6 +12,7 @@ use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
+use weir_core::Now;
 use weir_core::bounded::{RosterConfig, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
@@ -20,7 +21,6 @@ use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
 use weir_core::readiness::Readiness;
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::Now;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 

@@ -359,14 +359,15 @@ async fn run_limits_command(cluster: &Cluster, command: &str) -> String {
     let args = Vec::from_iter(["limits"].into_iter().chain(command.split(' ')));
     let output = binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &args).await;
     assert!(output.status.success(), "{command}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 async fn check_key(service: SocketAddr, rule: &str, key: &str) -> (u16, Option<u64>) {
     let request = check(&format!("rule={rule}"))
         .header("x-weir-key", key)
         .body(Full::default());
-    status_and_remaining(&send(service, request.unwrap()).await.unwrap())
+    let response = send(service, request.expect("the request is valid")).await;
+    status_and_remaining(&response.expect("the service answers"))
 }
 
 #[tokio::test]
