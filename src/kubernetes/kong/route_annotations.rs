@@ -176,8 +176,9 @@ fn narrow_matches(
     }
     let mut seen = BTreeSet::new();
     matches.retain(|one| seen.insert(one.clone()));
-    let problems =
-        dry_run::find_route_errors(&Action::error(UNAVAILABLE_STATUS).dry_run_routes(&matches, origin));
+    let problems = dry_run::find_route_errors(
+        &Action::error(UNAVAILABLE_STATUS).routes_for_validation(&matches, origin),
+    );
     match problems.into_iter().flatten().next() {
         Some(problem) => Err(format!("failed to apply {}: {problem}", applied.join(", "))),
         None => Ok(matches),

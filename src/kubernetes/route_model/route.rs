@@ -94,7 +94,7 @@ fn rule_problems(routes: &[&mut Route<'_>], indexes: &[(usize, usize)]) -> BTree
         let route = &routes[*route_index];
         let rule = &route.rules[*index];
         if !rule.matches.is_empty() {
-            items.extend(rule.action.dry_run_routes(&rule.matches, &route.origin()));
+            items.extend(rule.action.routes_for_validation(&rule.matches, &route.origin()));
             owners.resize(items.len(), (*route_index, *index));
         }
     }

@@ -258,9 +258,9 @@ impl Action {
         }
     }
 
-    /// Returns routes with all user-supplied values of the action, for [`dry_run::problems`] to validate. Computed values are
-    /// known to be valid, and are omitted.
-    pub(crate) fn dry_run_routes(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
+    /// Returns routes with all user-supplied values of the action, for `dry_run::find_route_errors` to validate. Computed
+    /// values are known to be valid, and are omitted.
+    pub(crate) fn routes_for_validation(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
         route.put("matches", Item::list(origin, matches));

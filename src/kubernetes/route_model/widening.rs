@@ -90,6 +90,6 @@ fn widen_path(path: &Path) -> Path {
 }
 
 fn is_valid(one: &Match) -> bool {
-    let routes = Action::default().dry_run_routes(std::slice::from_ref(one), &Origin::Nowhere);
+    let routes = Action::default().routes_for_validation(std::slice::from_ref(one), &Origin::Nowhere);
     dry_run::find_route_errors(&routes).iter().all(Option::is_none)
 }
