@@ -54,7 +54,7 @@ NOT_RUN = {
 EXPECTED_WARNINGS = {
     r" not validated: ": "the reader supplies the secrets",
     r"^docs/limits.md the quota .* resets when all nodes restart": "the page explains snapshots later",
-    r"^docs/(from-ingress-nginx|gateway-api).md .*`kubernetes.enabled`": "the manifests set it",
+    r"^docs/(from-ingress-nginx|gateway-api|kubernetes-policies).md .*`kubernetes.enabled`": "the manifests set it",
     r"^docs/operations.md has no effect, because there are no rules": "an excerpt",
     r"^docs/authentication.md every JWT is rejected": "an earlier block has the issuer",
     r"^docs/routing.md route `to-https` requires HTTPS": "docs/tls.md has the listener",

@@ -71,7 +71,7 @@ fn a_public_path_below_or_above_a_protected_one_is_not_reported() {
 
 #[test]
 fn the_example_of_the_manual_protects_an_added_rule() {
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/gateway-api.md");
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/kubernetes-policies.md");
     let page = std::fs::read_to_string(path).unwrap();
     let example = page
         .split("```")

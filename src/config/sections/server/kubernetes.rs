@@ -97,7 +97,7 @@ static ALLOW_EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
     .into_typed_setting();
 
 static RESERVE_HOSTS_PER_NAMESPACE: Setting<bool> = key("exclusive_hosts", Boolean)
-    .doc("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](gateway-api.md#hosts).")
+    .doc("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](kubernetes-policies.md#hosts).")
     .default("false")
     .to_json(|config| json!(config.tenancy.has_one_namespace_per_host))
     .into_typed_setting();
