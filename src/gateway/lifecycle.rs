@@ -102,6 +102,8 @@ impl Gateway {
     ) -> anyhow::Result<ShutdownOutcome> {
         let mut signals = StopSignals::install()?;
         raise_file_limit(config.proxy.connections_max);
+        // Hashed now, because a file can change while the node starts.
+        let files_at_load = source.file.clone().with(config.files_read_at_reload());
         let mut gateway = Self::start(config).await?;
         // Release the memory that was freed while loading the configuration, because it still counts toward the memory budget.
         deferred_drop::drop_in_background(());
@@ -112,7 +114,7 @@ impl Gateway {
             stop = signals.next() => stop,
             error = cluster.failed() => return Err(error.into()),
             // A stop does not wait for a reload, which is applied either completely or not at all.
-            never = gateway.reload_on_triggers(&mut reload, source) => match never {},
+            never = gateway.reload_on_triggers(&mut reload, source, files_at_load) => match never {},
         };
         Ok(gateway.shut_down(stop, signals).await)
     }

@@ -75,8 +75,9 @@ impl Gateway {
         &mut self,
         hangups: &mut Signal,
         source: &ConfigSource,
+        files_at_load: FileDigests,
     ) -> Infallible {
-        let mut files = self.watch_files(source, source.file.clone()).await;
+        let mut files = self.watch_files(source, files_at_load).await;
         let objects = self.kubernetes.as_ref().map(KubernetesWatcher::state);
         let load = match &objects {
             Some(objects) => objects.merged_loader(&source.loader),

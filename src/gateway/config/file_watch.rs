@@ -32,6 +32,14 @@ impl FileDigests {
         Self(digests.collect())
     }
 
+    /// Hashes those of `paths` that have no digest yet, with blocking I/O.
+    pub(crate) fn with(mut self, paths: Vec<PathBuf>) -> Self {
+        for path in paths {
+            self.0.entry(path).or_insert_with_key(|path| digest(path).ok());
+        }
+        self
+    }
+
     /// Records those of `paths` that have no digest yet as unreadable.
     pub(crate) fn assume_missing(&mut self, paths: &[PathBuf]) {
         for path in paths {
