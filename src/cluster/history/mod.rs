@@ -149,6 +149,12 @@ impl CoverageHistory {
         self
     }
 
+    /// Records that the restored history is only the record of a start, which is written before the reported windows are known.
+    /// The gap of that process covers any time for which it did not report them.
+    pub(crate) fn ignore_restored_meters(&mut self) {
+        self.restored_until = Some(UnixMillis(0));
+    }
+
     /// Returns the history for a snapshot taken at `now`. `live` lists each live process with the time at which it was last
     /// seen.
     pub(crate) fn for_snapshot<'a>(

@@ -43,6 +43,9 @@ impl SnapshotStore {
                 let _ = fs::remove_file(self.file.with_suffix(HISTORY_SUFFIX).path());
             }
         }
+        if is_matching && snapshot_at == UnixMillis(0) {
+            history.ignore_restored_meters();
+        }
         history
     }
 

@@ -27,11 +27,14 @@ enum Event {
     RestartBelowMinimum,
     /// With snapshots, all nodes stop, and one returns long before the others.
     RestartAlone,
+    /// A node with an empty disk crashes before its first snapshot.
+    CrashOnNewDisk,
 }
 
 struct Run {
     cluster: Cluster,
     clock: SettableClock,
+    folder: tempfile::TempDir,
     /// The usage and the gaps of January.
     expected: Value,
     log: Vec<String>,
@@ -112,6 +115,13 @@ impl Run {
                 self.stop(next).await;
                 self.start(next).await;
                 self.await_current_gap(next, "no node answers").await;
+            }
+            Event::CrashOnNewDisk => {
+                self.stop(at).await;
+                let path = self.folder.path().join("new-disk").display().to_string();
+                self.cluster.nodes[at].set_env_var("WEIR_SNAPSHOT", Some(path));
+                self.start(at).await;
+                self.cluster.nodes[at].kill();
             }
             Event::RestartAlone => {
                 for at in [next, (at + 2) % 3, at] {
@@ -198,6 +208,7 @@ async fn run_random_scenario(seed: u64) {
     let mut run = Run {
         cluster: builder.start().await,
         clock,
+        folder,
         expected: Value::Null,
         log: vec![format!("WEIR_SEED={seed}")],
     };
@@ -234,7 +245,9 @@ async fn run_random_scenario(seed: u64) {
         Event::RollingCrash,
         Event::RestartBelowMinimum,
     ];
-    events.extend(has_snapshots.then_some(Event::RestartAlone));
+    if has_snapshots {
+        events.extend([Event::RestartAlone, Event::CrashOnNewDisk]);
+    }
     events.shuffle(&mut random);
     for event in events {
         run.apply(event, random.random_range(0..3)).await;
