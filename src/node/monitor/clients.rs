@@ -52,7 +52,9 @@ impl Monitor {
         let cluster = self.cluster_state();
         let complete_at = self.cluster.complete_at();
         let (start, end) = (window.start.max(complete_at), window.end.min(now));
-        let (count, addresses) = (cluster.unknown_node_count, cluster.missing_addresses());
+        let (count, mut addresses) = (cluster.unknown_node_count, cluster.missing_addresses());
+        // After a restart, these may have been silent for days.
+        addresses.extend(cluster.newly_listed_addresses);
         (count > 0 && start < end && !addresses.is_empty()).then(|| {
             let message = format!(
                 "hits from {start} may be missing: the cluster is smaller than `sync.min_replicas`, and no node answers at {}; \

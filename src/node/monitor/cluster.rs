@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use weir_cluster::{FormerMember, Member};
+use weir_cluster::{FormerMember, Member, SourceKind};
 use weir_config::identity_keys_differ;
 use weir_core::decide::{Limiter, Rules};
 use weir_core::gossip::AuditReport;
@@ -43,6 +43,8 @@ pub struct ClusterState {
     silence: Silence,
     /// The problems of those addresses, which an isolated node does not report separately.
     seed_problems: Vec<Problem>,
+    /// The listed addresses at which no node has ever answered this process, and which are too new to be a problem.
+    pub(super) newly_listed_addresses: Vec<String>,
     /// The number of nodes that `sync.min_replicas` expects beyond the live and the lost members.
     pub(super) unknown_node_count: usize,
     /// The problems of members that share a node ID or an address.
@@ -106,6 +108,9 @@ impl ClusterState {
             .iter()
             .filter(|it| matches!(it.former_member, Some(FormerMember::Lost(_))));
         let unknown_node_count = expected.shortfall(1 + current.len() + forgotten.count());
+        let newly_listed = silent
+            .iter()
+            .filter(|it| !it.is_overdue && it.former_member.is_none() && it.source != SourceKind::Dynamic);
         let mut duplicate_problems = duplicates::reused_ids(&members, &monitor.peer_problems());
         // A new member can have the address of one whose crash is not detected yet.
         if !cluster.has_new_member() {
@@ -134,6 +139,7 @@ impl ClusterState {
             is_node_isolated: expects_peers && cluster.ready() && live_peer_count == 0,
             silence: expected.silence(silent, &rejections),
             seed_problems: expected.problems(&unreported, live_peer_count + 1, &rejections),
+            newly_listed_addresses: newly_listed.map(ToString::to_string).collect(),
             unknown_node_count,
             duplicate_problems,
             config_digest: local

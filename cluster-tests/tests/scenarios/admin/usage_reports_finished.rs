@@ -265,3 +265,17 @@ async fn no_later_event_changes_the_export_of_a_finished_period() {
         run_random_scenario(seed).await;
     }
 }
+
+#[tokio::test]
+async fn a_node_that_has_just_started_reports_a_listed_node_that_it_has_never_seen() {
+    let builder = Cluster::with_limit(1).without_rate_limit().config_yaml(CONFIG);
+    let mut cluster = builder.start_without_waiting().await;
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[..2].iter_mut().for_each(Node::start);
+    cluster.nodes[0].await_ready().await;
+    let page = fetch_export(&cluster.nodes[0], "current")
+        .await
+        .unwrap()
+        .to_string();
+    assert!(page.contains("no node answers at"), "{page}");
+}
