@@ -19,7 +19,6 @@
 //! - `route_policy`: `RoutePolicy` objects as route settings.
 //! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.
-//! - `dependencies`: the objects that the routes of several namespaces share.
 //! - `translate`: runs these steps in order.
 //! - `references`: lists the Secrets and `ConfigMap`s to load.
 //! - `changes`: selects the changes that must keep their order.
@@ -28,7 +27,6 @@
 mod backend;
 mod changes;
 mod check;
-mod dependencies;
 mod document;
 mod gateway_api;
 mod ingress;
@@ -50,10 +48,9 @@ mod validation;
 pub use backend::endpoints_with;
 pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
-pub use dependencies::{Dependencies, may_expose_routes, shared_objects};
 pub use gateway_api::services::gateway_of_service;
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;
 pub use report::{Event, StatusUpdate, UnenforcedObject};
-pub use resources::{ApiResource, CanonicalJson, Kind, Manifest, Name, Objects, Overtaken};
+pub use resources::{ApiResource, CanonicalJson, Kind, Manifest, Name, Objects};
 pub use translate::{Translation, translate};

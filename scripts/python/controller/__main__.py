@@ -17,7 +17,6 @@ PARTS = (
     "policies",
     "required",
     "isolation",
-    "namespaces",
     "switches",
     "memory",
     "outage",

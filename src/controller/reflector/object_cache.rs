@@ -76,15 +76,7 @@ impl ObjectCache {
     /// Atomically replaces the cache with `objects`, after syncing them to disk.
     pub(crate) fn write(&self, objects: &Objects) -> Result<(), CacheError> {
         let by_kind = Kind::ALL.into_iter().map(|kind| {
-            // The file cannot mark a route as exposed, and a node that starts from it would serve the route.
-            let is_exposed = |namespace| {
-                let overtaken = objects.overtaken.get(namespace);
-                Kind::ROUTES.contains(&kind) && overtaken.is_some_and(|one| !one.shared_objects.is_empty())
-            };
-            let safe = objects
-                .iter(kind)
-                .filter(|(name, _)| !is_exposed(&name.namespace));
-            let objects: Vec<_> = safe.map(|(_, object)| object).collect();
+            let objects: Vec<_> = objects.iter(kind).map(|(_, object)| object).collect();
             (kind.resource().kind, objects)
         });
         let body = serde_json::to_vec(&by_kind.collect::<BTreeMap<_, _>>())?;
@@ -122,7 +114,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use serde_json::json;
-    use weir_kubernetes::Name;
 
     use super::*;
 
@@ -150,23 +141,6 @@ mod tests {
         let mode = fs::metadata(&copy.0).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
-    }
-
-    #[test]
-    fn routes_that_a_shared_object_has_overtaken_are_not_stored() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = ObjectCache(folder.path().join("objects"));
-        let mut objects = build_objects_at_version("1");
-        let overtaken = objects.overtaken.entry(String::new()).or_default();
-        overtaken
-            .shared_objects
-            .insert((Kind::Gateway, Name::new("infra", "web")), None);
-        cache.write(&objects).unwrap();
-        let read = cache.read().unwrap().unwrap();
-        assert_eq!(
-            [Kind::HttpRoute, Kind::Secret].map(|kind| read.iter(kind).count()),
-            [0, 1]
-        );
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! Queues the changes of each namespace in the order of their arrival, until the policies have been listed again (ADR 95). It does
-//! no I/O.
+//! Applies changes in the order of their arrival, each change of a route after a new list of the policies (ADR 88). It does no I/O.
 //!
 //! Watches are independent, so a route can arrive before a policy that was applied first. A list that starts after the route has
 //! arrived contains that policy.
@@ -7,13 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::Instant;
-use weir_kubernetes::{Kind, Manifest, Name, Overtaken};
+use weir_kubernetes::{Kind, Manifest, Name};
 
 use super::reference_tracker::ObjectKey;
 use super::source::WatchSource;
 
-/// The number of a change, and of its request for a list. A list that a watcher starts after it has received a ticket covers all
-/// changes up to it.
+/// The number of a request for a list. A list that a watcher starts after it has received a ticket covers all changes up to it.
 pub(crate) type Ticket = u64;
 
 /// The number of failed lists after which changes stop waiting for a source that has no known policies. With the watcher's backoff,
@@ -31,36 +29,20 @@ pub(super) enum ListOutcome {
     Failed,
 }
 
-/// The queues of changes.
+/// The queue of changes. It has two batches, each of which applies as a whole, and so at most two versions of an object.
 #[derive(Default)]
 pub(super) struct RouteGate {
-    /// The queues that are not empty, by namespace. Cluster-scoped objects have the empty name.
-    queues: BTreeMap<String, Queue>,
+    /// The batch that applies next. It takes no new changes, so that a stream of them cannot delay it.
+    front: Batch,
+    back: Batch,
     last_ticket: Ticket,
     policy_lists: BTreeMap<WatchSource, ListProgress>,
-    /// The lists that changes have asked for since the last [`Self::advance`].
-    new_requests: BTreeMap<WatchSource, Ticket>,
 }
 
-/// Two batches, each of which applies as a whole, and so at most two versions of an object.
 #[derive(Default)]
-struct Queue {
-    /// The batch that applies next. It takes no new changes, so that a stream of them cannot delay it.
-    front: Option<Batch>,
-    back: Option<Batch>,
-}
-
-/// Changes of one namespace that apply together.
-#[derive(Default)]
-pub(super) struct Batch {
+struct Batch {
     /// The last version of each object; `None` if it was deleted.
-    pub(super) changes: BTreeMap<ObjectKey, Option<Manifest>>,
-    /// The objects through which the changes affect other namespaces, each with the earliest such change.
-    pub(super) shared_objects: BTreeMap<ObjectKey, Ticket>,
-    /// The earliest change. It is 0 for a policy, which can arrive with a list long after it was made.
-    pub(super) first_ticket: Ticket,
-    pub(super) last_ticket: Ticket,
-    pub(super) overtaken: Overtaken,
+    changes: BTreeMap<ObjectKey, Option<Manifest>>,
     awaited_lists: BTreeMap<WatchSource, Ticket>,
     waiting_since: Option<Instant>,
 }
@@ -68,227 +50,111 @@ pub(super) struct Batch {
 #[derive(Default)]
 struct ListProgress {
     requested: Ticket,
-    answered: Ticket,
     /// The number of consecutive failures of lists that a change has waited for.
     failures: u32,
 }
 
-/// Returns the namespace whose queue has the changes of an object.
-fn namespace_of((kind, name): &ObjectKey) -> &str {
-    match kind {
-        Kind::Namespace => &name.name,
-        _ => &name.namespace,
-    }
-}
-
 impl RouteGate {
-    /// Appends a change, which waits for a new list of each of `sources`, and affects other namespaces through `shared_objects`.
-    pub(super) fn push(
-        &mut self,
-        (key, object): (ObjectKey, Option<Manifest>),
-        sources: BTreeSet<WatchSource>,
-        shared_objects: BTreeSet<ObjectKey>,
-    ) {
-        let batch = self.await_lists(namespace_of(&key), sources);
-        let ticket = if Kind::POLICIES.contains(&key.0) {
-            0
-        } else {
-            batch.last_ticket
-        };
-        batch.extend_shared_objects(shared_objects.into_iter().map(|key| (key, ticket)));
-        batch.first_ticket = batch.first_ticket.min(ticket);
-        batch.changes.insert(key, object);
-    }
-
-    /// Makes the last batch of `namespace` wait for a new list of each of `sources`, and returns it.
-    pub(super) fn await_lists(&mut self, namespace: &str, sources: BTreeSet<WatchSource>) -> &mut Batch {
+    /// Appends a change, which waits for a new list of each of `sources`.
+    pub(super) fn push(&mut self, key: ObjectKey, object: Option<Manifest>, sources: BTreeSet<WatchSource>) {
         self.last_ticket += 1;
-        let ticket = self.last_ticket;
-        let queue = self.queues.entry(namespace.to_owned()).or_default();
-        let batch = queue.back.get_or_insert_with(|| Batch {
-            first_ticket: ticket,
-            ..Batch::default()
-        });
-        batch.last_ticket = ticket;
-        for source in sources {
-            self.new_requests.insert(source.clone(), ticket);
-            batch.awaited_lists.insert(source, ticket);
-        }
-        batch
+        let lists = sources.into_iter().map(|source| (source, self.last_ticket));
+        self.back.awaited_lists.extend(lists);
+        self.back.changes.insert(key, object);
     }
 
     /// Forgets the deletion of an object that is not in use, unless an earlier batch creates it.
     pub(super) fn discard(&mut self, key: &ObjectKey) {
-        if let Some(Queue {
-            front,
-            back: Some(back),
-        }) = self.queues.get_mut(namespace_of(key))
-            && front
-                .as_ref()
-                .is_none_or(|front| !front.changes.contains_key(key))
-        {
-            back.changes.remove(key);
+        if !self.front.changes.contains_key(key) {
+            self.back.changes.remove(key);
         }
     }
 
     /// Returns the last change of an object.
     pub(super) fn get(&self, key: &ObjectKey) -> Option<&Option<Manifest>> {
-        let mut batches = self.queues.get(namespace_of(key))?.batches().rev();
-        batches.find_map(|batch| batch.changes.get(key))
+        self.back.changes.get(key).or(self.front.changes.get(key))
+    }
+
+    /// Returns the queued versions of an object.
+    pub(super) fn versions(&self, key: &ObjectKey) -> impl Iterator<Item = &Manifest> {
+        [&self.front, &self.back]
+            .into_iter()
+            .filter_map(move |batch| batch.changes.get(key)?.as_ref())
     }
 
     pub(super) fn get_mut(&mut self, key: &ObjectKey) -> Option<&mut Option<Manifest>> {
-        let mut batches = self.queues.get_mut(namespace_of(key))?.batches_mut().rev();
-        batches.find_map(|batch| batch.changes.get_mut(key))
+        self.back.changes.get_mut(key).or(self.front.changes.get_mut(key))
     }
 
-    /// Returns the changes of objects of `kind`, in one namespace or in all. An object can have two.
-    pub(super) fn changes<'g>(
-        &'g self,
-        kind: Kind,
-        namespace: Option<&str>,
-    ) -> impl Iterator<Item = (&'g ObjectKey, Option<&'g Manifest>)> + use<'g> {
-        let all = namespace.is_none().then(|| self.queues.values());
-        let queues = all
-            .into_iter()
-            .flatten()
-            .chain(namespace.and_then(|one| self.queues.get(one)));
-        queues
-            .flat_map(Queue::batches)
-            .flat_map(move |batch| batch.changes_of(kind))
-    }
-
-    /// Returns all batches with their namespaces, and whether each is the first of its queue.
-    pub(super) fn batches(&self) -> impl Iterator<Item = (&str, bool, &Batch)> {
-        self.queues.iter().flat_map(|(namespace, queue)| {
-            let batches = queue.batches().enumerate();
-            batches.map(|(index, batch)| (&**namespace, index == 0, batch))
-        })
-    }
-
-    /// Returns the batches of `namespace`.
-    pub(super) fn batches_mut(&mut self, namespace: &str) -> impl Iterator<Item = &mut Batch> {
-        self.queues
-            .get_mut(namespace)
-            .into_iter()
-            .flat_map(Queue::batches_mut)
-    }
-
-    pub(super) fn waiting_namespaces(&self) -> impl Iterator<Item = &str> {
-        self.queues.keys().map(String::as_str)
+    /// Returns the objects of `kind` that have a change.
+    pub(super) fn keys(&self, kind: Kind) -> impl Iterator<Item = &ObjectKey> {
+        self.front.keys(kind).chain(self.back.keys(kind))
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.queues.is_empty()
+        self.front.changes.is_empty() && self.back.changes.is_empty()
     }
 
-    /// Returns the arrival of the oldest change of each namespace, as of the last [`Self::advance`].
-    pub(super) fn waiting_since(&self) -> impl Iterator<Item = (&str, Instant)> {
-        let queues = self.queues.iter();
-        queues.filter_map(|(namespace, queue)| Some((&**namespace, queue.front.as_ref()?.waiting_since?)))
+    /// Returns the arrival of the oldest change, as of the last [`Self::release`].
+    pub(super) fn waiting_since(&self) -> Option<Instant> {
+        self.front.waiting_since
     }
 
     /// Records the end of a list of `source` that has started after the request with `ticket`.
     pub(super) fn record_list(&mut self, source: &WatchSource, ticket: Ticket, outcome: ListOutcome) {
         let list = self.policy_lists.entry(source.clone()).or_default();
+        let mut awaited = [&mut self.front.awaited_lists, &mut self.back.awaited_lists];
+        let is_awaited = awaited.iter().any(|lists| lists.contains_key(source));
         list.failures = match outcome {
             ListOutcome::Answered => 0,
-            _ => list
-                .failures
-                .saturating_add(u32::from(list.answered < list.requested)),
+            _ => list.failures.saturating_add(u32::from(is_awaited)),
         };
         let has_given_up = outcome == ListOutcome::FailedWithoutPolicies && list.failures >= FAILED_LISTS_MAX;
         if outcome == ListOutcome::Answered || has_given_up {
-            list.answered = list.answered.max(ticket);
+            for lists in &mut awaited {
+                lists.retain(|other, needed| other != source || *needed > ticket);
+            }
         }
     }
 
-    /// Calls `request_list` for the lists that new changes need. Returns the namespaces whose first batch has all its lists, each
-    /// with the last ticket of that batch.
-    pub(super) fn advance(
+    /// Returns the changes whose turn has come, and calls `request_list` for the lists that the others need.
+    pub(super) fn release(
         &mut self,
         now: Instant,
         mut request_list: impl FnMut(&WatchSource, Ticket),
-    ) -> BTreeMap<String, Ticket> {
-        for (source, ticket) in std::mem::take(&mut self.new_requests) {
-            request_list(&source, ticket);
-            self.policy_lists.entry(source).or_default().requested = ticket;
-        }
-        let has_lists = |batch: &Batch| {
-            let mut awaited = batch.awaited_lists.iter();
-            awaited.all(|(source, ticket)| {
-                self.policy_lists
-                    .get(source)
-                    .is_some_and(|list| list.answered >= *ticket)
-            })
-        };
-        let mut listed = BTreeMap::new();
-        for (namespace, Queue { front, back }) in &mut self.queues {
-            if let Some(back) = back {
-                back.waiting_since.get_or_insert(now);
-            }
-            let front = front.get_or_insert_with(|| back.take().unwrap_or_default());
-            // A list does not tell whether a policy changed before the front batch or after the back one, so both must apply with it.
-            if let Some(back) =
-                back.take_if(|back| has_lists(front) && (back.first_ticket == 0 || has_lists(back)))
-            {
-                front.append(back);
-            }
-            if has_lists(front) {
-                listed.insert(namespace.clone(), front.last_ticket);
+    ) -> BTreeMap<ObjectKey, Option<Manifest>> {
+        for (source, &ticket) in &self.back.awaited_lists {
+            let list = self.policy_lists.entry(source.clone()).or_default();
+            if std::mem::replace(&mut list.requested, ticket) != ticket {
+                request_list(source, ticket);
             }
         }
-        listed
-    }
-
-    /// Removes the first batch of `namespace`.
-    pub(super) fn pop(&mut self, namespace: &str) -> Option<Batch> {
-        let Queue { front, back } = self.queues.remove(namespace)?;
-        if back.is_some() {
-            self.queues.insert(
-                namespace.to_owned(),
-                Queue {
-                    front: back,
-                    back: None,
-                },
-            );
+        if !self.back.changes.is_empty() || !self.back.awaited_lists.is_empty() {
+            self.back.waiting_since.get_or_insert(now);
         }
-        front
-    }
-}
-
-impl Queue {
-    fn batches(&self) -> impl DoubleEndedIterator<Item = &Batch> {
-        self.front.iter().chain(&self.back)
-    }
-
-    fn batches_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Batch> {
-        self.front.iter_mut().chain(&mut self.back)
+        // A list does not tell whether a policy changed before the front batch or after the back one, so both must apply with it.
+        let has_policy = Kind::POLICIES
+            .into_iter()
+            .any(|kind| self.back.keys(kind).next().is_some());
+        if self.front.awaited_lists.is_empty() && (has_policy || self.back.awaited_lists.is_empty()) {
+            self.front.append(std::mem::take(&mut self.back));
+        }
+        if !self.front.awaited_lists.is_empty() {
+            return BTreeMap::new();
+        }
+        std::mem::replace(&mut self.front, std::mem::take(&mut self.back)).changes
     }
 }
 
 impl Batch {
-    /// Returns the changes of objects of `kind`.
-    pub(super) fn changes_of(&self, kind: Kind) -> impl Iterator<Item = (&ObjectKey, Option<&Manifest>)> {
-        let later = self.changes.range((kind, Name::default())..);
-        later
-            .take_while(move |(key, _)| key.0 == kind)
-            .map(|(key, object)| (key, object.as_ref()))
-    }
-
-    fn extend_shared_objects(&mut self, shared_objects: impl IntoIterator<Item = (ObjectKey, Ticket)>) {
-        for (key, ticket) in shared_objects {
-            let earliest = self.shared_objects.entry(key).or_insert(ticket);
-            *earliest = ticket.min(*earliest);
-        }
+    fn keys(&self, kind: Kind) -> impl Iterator<Item = &ObjectKey> {
+        let keys = self.changes.range((kind, Name::default())..).map(|(key, _)| key);
+        keys.take_while(move |key| key.0 == kind)
     }
 
     fn append(&mut self, later: Self) {
         self.changes.extend(later.changes);
-        self.extend_shared_objects(later.shared_objects);
-        (self.first_ticket, self.last_ticket) =
-            (self.first_ticket.min(later.first_ticket), later.last_ticket);
-        self.overtaken.extend(later.overtaken);
         self.awaited_lists.extend(later.awaited_lists);
+        self.waiting_since = self.waiting_since.or(later.waiting_since);
     }
 }

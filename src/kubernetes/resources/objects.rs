@@ -65,31 +65,6 @@ pub struct Objects {
     is_partial: bool,
     /// Whether the node could not list the `RoutePolicy` objects, so that some may be missing.
     pub may_lack_route_policies: bool,
-    /// The later changes that have applied ahead of the waiting ones of a namespace, by that namespace.
-    pub overtaken: BTreeMap<String, Overtaken>,
-}
-
-/// What has changed elsewhere while earlier changes of a namespace wait. Its routes were not written for that state.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Overtaken {
-    /// The objects that its routes depend on. A Gateway or `ListenerSet` has its previous version, unless its policy has changed.
-    pub shared_objects: BTreeMap<(Kind, Name), Option<Manifest>>,
-    /// The namespaces that have changed or deleted a route on one of its hosts, whose rules may have moved to `waiting_routes`.
-    pub namespaces: BTreeSet<String>,
-    /// The next versions of its routes, if there are such `namespaces`.
-    pub waiting_routes: BTreeMap<(Kind, Name), Manifest>,
-}
-
-impl Overtaken {
-    /// Adds what `later` has recorded.
-    pub fn extend(&mut self, later: Self) {
-        for (key, previous) in later.shared_objects {
-            let oldest = self.shared_objects.entry(key).or_insert_with(|| previous.clone());
-            oldest.take_if(|_| previous.is_none());
-        }
-        self.namespaces.extend(later.namespaces);
-        self.waiting_routes.extend(later.waiting_routes);
-    }
 }
 
 impl Objects {
@@ -103,13 +78,7 @@ impl Objects {
     /// Removes an object and returns it.
     pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
         self.closed.remove(&(kind, name.clone()));
-        let of_kind = self.by_kind.get_mut(&kind)?;
-        let object = of_kind.remove(name);
-        // Equality must not depend on whether a kind has ever had objects.
-        if of_kind.is_empty() {
-            self.by_kind.remove(&kind);
-        }
-        object
+        self.by_kind.get_mut(&kind)?.remove(name)
     }
 
     /// Ends the access that an outdated object gives, without passing its requests to other routes. Returns whether anything changed.
@@ -129,18 +98,6 @@ impl Objects {
     /// Returns all objects of `kind`, sorted by name.
     pub fn iter(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
         self.by_kind.get(&kind).into_iter().flatten()
-    }
-
-    /// Returns the objects of `kind` in `namespace`, sorted by name.
-    pub fn iter_in(&self, kind: Kind, namespace: &str) -> impl Iterator<Item = (&Name, &Manifest)> {
-        let later = self
-            .by_kind
-            .get(&kind)
-            .map(|all| all.range(Name::new(namespace, "")..));
-        later
-            .into_iter()
-            .flatten()
-            .take_while(move |(name, _)| name.namespace == namespace)
     }
 
     /// Returns the object with this kind and name.

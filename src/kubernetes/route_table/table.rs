@@ -67,27 +67,15 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) policy_settings: Vec<(&'static str, Item)>,
     /// The reason why a `RoutePolicy` cannot be enforced, so that the route rejects all requests.
     pub(crate) policy_error: Option<String>,
-    /// Whether a change of a shared object has overtaken the waiting changes of the route's namespace.
-    pub(super) is_exposed: bool,
     /// The index of the route's set of Kong plugins.
     pub(crate) plugin_set_index: usize,
-    /// The route index and rule index; `None` for the 404 route of a host, and for the placeholder of a waiting route.
+    /// The route index and rule index; `None` for the 404 route of a host.
     pub(crate) source_rule: Option<(usize, usize)>,
     pub(crate) action: std::borrow::Cow<'r, Action>,
 }
 
 impl RouteTable<'_> {
-    /// Exempts the routes from the index `first` on, which are placeholders, from all policies and reports.
-    pub(crate) fn detach_routes_from(&mut self, first: usize) {
-        self.omitted_rules.retain(|(route, _)| *route < first);
-        for one in &mut self.routes {
-            if one.source_rule.take_if(|(route, _)| *route >= first).is_some() {
-                one.listener_policies.clear();
-            }
-        }
-    }
-
-    /// Closes the exposed routes, those that `objects` marks as closed, and those whose parents were all deleted.
+    /// Closes the routes that `objects` marks as closed, and those whose parents were all deleted.
     pub(crate) fn close_outdated_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
         for one in &mut self.routes {
             let Some((index, _)) = one.source_rule else {
@@ -103,11 +91,8 @@ impl RouteTable<'_> {
                 let namespace = parent.namespace.as_ref().unwrap_or(&route.name.namespace);
                 objects.is_closed(kind, &Name::new(namespace, &parent.name))
             };
-            if one.is_exposed
-                || objects.is_closed(route.kind, route.name)
-                || route.parents.iter().all(is_deleted)
-            {
-                one.policy_error = Some("a change that it depends on is waiting to be applied".to_owned());
+            if objects.is_closed(route.kind, route.name) || route.parents.iter().all(is_deleted) {
+                one.policy_error = Some("its deletion or new policy is waiting to be applied".to_owned());
             }
         }
     }

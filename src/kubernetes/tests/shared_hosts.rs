@@ -1,4 +1,4 @@
-//! An invalid protected rule among random routes of two namespaces on one host: the laws of ADR 95 for a single state.
+//! An invalid protected rule among random routes of two namespaces on one host opens no backend, and closes no other namespace (ADR 88).
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -6,7 +6,6 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::Cluster;
 use super::ingress::nginx::HTTP_LISTENER;
-use crate::resources::{Kind, Name};
 
 const COMMON_OBJECTS: &str = "
 - {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}
@@ -147,7 +146,7 @@ impl Site {
 #[test]
 fn an_invalid_protected_rule_opens_no_backend_and_closes_no_other_namespace() {
     let (mut closed_count, mut spared_count) = (0, 0);
-    for seed in 0..super::seed_count(30) {
+    for seed in 0..super::seed_count(60) {
         let rng = &mut StdRng::seed_from_u64(seed);
         let site = Site {
             is_ingress: seed % 3 == 0,
@@ -278,30 +277,5 @@ fn an_invalid_path_of_a_hosts_owner_keeps_no_guest_out() {
         let answers =
             ["a.test/api", "a.test/blog/drafts"].map(|one| cluster.simulate_request(HTTP_LISTENER, one));
         assert_eq!(answers, ["web_one_8080", own_answer]);
-    }
-}
-
-#[test]
-fn a_waiting_ingress_closes_only_the_requests_that_it_will_win() {
-    let site = Site { is_ingress: true };
-    for (owner, guest, expected) in [
-        ("site", "/blog", ["503", "app_one_8080"]),
-        ("mistake", "/blog", ["app_one_8080"; 2]),
-        ("site", "/~/[a-z]+", ["app_one_8080"; 2]),
-    ] {
-        let objects = [
-            COMMON_OBJECTS.to_owned(),
-            site.object(("app", owner, 2001), "a.test", "/"),
-            site.object(("app", "api", 2001), "a.test", "/api"),
-            site.object(("web", "site", 2002), "a.test", guest),
-        ];
-        let (mut cluster, name) = (Cluster::new(&objects.concat()), Name::new("web", "site"));
-        let waiting = cluster.objects.remove(Kind::Ingress, &name).unwrap();
-        let overtaken = cluster.objects.overtaken.entry("web".to_owned()).or_default();
-        overtaken.namespaces.insert("app".to_owned());
-        overtaken.waiting_routes.insert((Kind::Ingress, name), waiting);
-        cluster.reconcile();
-        let answers = ["a.test/blog", "a.test/api"].map(|one| cluster.simulate_request(HTTP_LISTENER, one));
-        assert_eq!(answers, expected, "{owner} {guest}");
     }
 }

@@ -2,11 +2,9 @@
 //!
 //! - `pipeline`: the steps in order.
 //! - `protection`: keeps the requests of invalid protected rules from other routes.
-//! - `overtaken`: keeps a namespace safe while others apply ahead of it.
 //! - `outcomes`: the result for each route, for `weir check`.
 
 mod outcomes;
-mod overtaken;
 pub(crate) mod pipeline;
 mod protection;
 

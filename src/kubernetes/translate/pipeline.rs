@@ -7,13 +7,12 @@ use weir_config::document::Item;
 use weir_config::{Config, Origin};
 
 use super::outcomes::RouteOutcomes;
-use super::overtaken::{self, ExposedRoutes};
 use super::protection;
 use crate::backend::{BackendResolver, TlsPolicies};
 use crate::document::put_all;
 use crate::gateway_api::{
-    Attachment, Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways,
-    route_status, routes, services, tenancy,
+    Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways, route_status,
+    routes, services, tenancy,
 };
 use crate::ingress::{self, Ingresses};
 use crate::kong;
@@ -22,7 +21,6 @@ use crate::options::Options;
 use crate::policy::{KnownConsumers, PolicyWarnings, StatusContext, find_warnings};
 use crate::report::{Diagnostics, Event, StatusCollector, StatusUpdate, UnenforcedObject};
 use crate::resources::{CertificateLoader, Kind, Name, Objects, ReferenceGrants, origin_key, unsupported};
-use crate::route_model::Route;
 use crate::route_policy::RoutePolicies;
 use crate::route_table::{self, ProxyRoute, RouteTable};
 use crate::validation::{RejectedConfigEntry, dry_run, repair, rule_names};
@@ -79,7 +77,6 @@ fn run_pipeline(
 ) -> Translation {
     let mut diagnostics = Diagnostics::default();
     let mut notes = Vec::new();
-    let next_objects = overtaken::with_waiting_routes(objects);
     let grants = ReferenceGrants::read(objects, &mut notes);
     let keychain = CertificateLoader {
         objects,
@@ -114,7 +111,11 @@ fn run_pipeline(
     let mut route_policies = RoutePolicies::read(objects, &routes, backends, options, &mut notes);
     let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
-    let mut attachments = attach(&mut routes, &gateways, objects, options);
+    let mut attachments = attachment::attach_routes(&routes, &gateways, objects);
+    if options.has_exclusive_hosts {
+        tenancy::enforce_host_ownership(&mut routes, (&gateways, &attachments), options);
+        attachments = attachment::attach_routes(&routes, &gateways, objects);
+    }
     protection::mark_protected_rules(
         (&mut routes, &attachments),
         (&route_policies, &limits),
@@ -139,21 +140,7 @@ fn run_pipeline(
             .chain(route_policies.targets.for_listener(gateway, listener))
             .collect()
     };
-    let route_count = routes.len();
-    if let Some(next) = &next_objects {
-        for (route, parents) in waiting_routes(next, (&gateways, &shared), (backends, &limits), options) {
-            routes.push(route);
-            attachments.push(parents);
-        }
-    }
-    let exposed = ExposedRoutes::new(objects);
-    let mut table = route_table::build(
-        (&gateways, &entrances),
-        (&routes, &attachments),
-        policies_of,
-        |route, gateway, port, host| exposed.contains(route, gateway, port, host),
-    );
-    table.detach_routes_from(route_count);
+    let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
     for index in &table.unserved_gateways {
         let gateway = gateways[*index].object.name;
         let message =
@@ -248,7 +235,6 @@ fn run_pipeline(
         diagnostics.warnings.extend(open.into_iter().chain(shadowing));
     }
     let omitted_rules = table.omitted_rules;
-    routes.truncate(route_count);
     route_policies.mark_unresolved(&mut routes);
     for (route, rule) in omitted_rules {
         routes[route].rules[rule].omit_over_capacity();
@@ -324,40 +310,6 @@ fn run_pipeline(
         events,
         notes,
     }
-}
-
-/// Attaches `routes` to `gateways`, without the hosts that are reserved for other namespaces.
-fn attach(
-    routes: &mut [Route<'_>],
-    gateways: &[Gateway<'_>],
-    objects: &Objects,
-    options: &Options,
-) -> Vec<Vec<Attachment>> {
-    let attachments = attachment::attach_routes(routes, gateways, objects);
-    if !options.has_exclusive_hosts {
-        return attachments;
-    }
-    tenancy::enforce_host_ownership(routes, (gateways, &attachments), options);
-    attachment::attach_routes(routes, gateways, objects)
-}
-
-/// Returns the placeholders of the waiting routes in `next`. Other routes decide which hosts and paths they get, so it reads all.
-fn waiting_routes<'o>(
-    next: &'o Objects,
-    (gateways, shared): (&[Gateway<'_>], &Name),
-    (backends, limits): (BackendResolver<'_>, &LimitPolicies<'_>),
-    options: &Options,
-) -> Vec<(Route<'o>, Vec<Attachment>)> {
-    // Their problems are reported when they apply.
-    let (notes, diagnostics) = (&mut Vec::new(), &mut Diagnostics::default());
-    let mut routes = routes::read_routes(next, backends, notes);
-    let ingresses = Ingresses::read(next, options, diagnostics, notes);
-    routes.extend(ingresses.routes(backends, (shared, limits), diagnostics).0);
-    let attachments = attach(&mut routes, gateways, next, options);
-    let attached = routes.into_iter().zip(attachments);
-    attached
-        .filter_map(|one| overtaken::placeholder(one, next))
-        .collect()
 }
 
 /// Reports a problem of a rate limit rule to the object that it came from.

@@ -1,15 +1,13 @@
-//! Decides which of the store's changes wait in the route gate, and for which lists (ADR 95).
+//! Passes the store's changes through the route gate (ADR 88).
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use tokio::time::Instant;
-use weir_kubernetes::{
-    Kind, Manifest, Name, Objects, adds_required_policy, may_expose_routes, shared_objects, waits_for_routes,
-};
+use weir_kubernetes::{Kind, Manifest, Objects, adds_required_policy, waits_for_routes};
 
 use super::{Store, source_of};
 use crate::reflector::reference_tracker::ObjectKey;
+use crate::reflector::route_gate::Ticket;
 use crate::reflector::source::WatchSource;
 
 /// The callback that returns whether a version of a route, or of one of its parents, belongs to this controller.
@@ -30,36 +28,28 @@ impl Store {
                 None => self.set(key, object),
             };
         }
+        let lists = self.lists_for(&key, last, object.as_ref());
         let is_initial = self.sources.get(source).is_some_and(|state| !state.is_listed());
         let is_first = is_initial && stored.is_none();
         let queued = |key: &ObjectKey| self.route_gate.get(key).map(Option::as_ref);
         let follows_routes = !self.route_gate.is_empty()
             && !is_first
             && waits_for_routes(&self.objects, &key, object.as_ref(), queued);
-        let lists = self.lists_for(&key, last, object.as_ref());
         let waits = !lists.is_empty() || queued(&key).is_some() || follows_routes;
         if !waits {
             return self.set(key, object);
         }
-        let is_parent = Kind::ROUTE_PARENTS.contains(&key.0);
-        let shared = match is_parent && lists.is_empty() {
-            true => BTreeSet::new(),
-            false => shared_objects(&key, last, object.as_ref()),
-        };
         let is_void = stored.is_none() && object.is_none();
-        if is_parent && !lists.is_empty() && may_expose_routes(key.0, last, object.as_ref()) {
-            self.list_attached_namespaces(&key);
-        }
         if is_first {
             self.queued_initial_objects.insert(key.clone());
         }
-        self.route_gate.push((key.clone(), object), lists, shared);
+        self.route_gate.push(key.clone(), object, lists);
         if is_void {
             self.route_gate.discard(&key);
         }
     }
 
-    /// Returns the sources of the policies that the change of an object from `old` to `new` waits for.
+    /// Returns the sources of the policies that can apply to the change of an object from `old` to `new`.
     fn lists_for(
         &self,
         key: &ObjectKey,
@@ -67,121 +57,52 @@ impl Store {
         new: Option<&Manifest>,
     ) -> BTreeSet<WatchSource> {
         let (kind, name) = key;
-        let versions = || [old, new].into_iter().flatten();
-        let mut namespaces = BTreeSet::from([name.namespace.clone()]);
-        if Kind::ROUTE_PARENTS.contains(kind) || Kind::ROUTES.contains(kind) {
-            // The stored parents decide who manages an object, so they must be current.
-            let may_be_managed = !self.was_ever_synced
-                || versions().any(|one| (self.is_managed)(&self.objects, key, one))
-                || Kind::ROUTE_PARENTS
+        let is_parent = Kind::ROUTE_PARENTS.contains(kind);
+        // The stored parents decide who manages an object, so they must be current.
+        let may_be_managed = || {
+            !self.was_ever_synced
+                || self.has_queued_parents()
+                || [old, new]
                     .into_iter()
-                    .any(|kind| self.queued_parents(kind).next().is_some());
-            if !may_be_managed {
-                return BTreeSet::new();
-            }
-            let dependencies = self.dependencies_of(versions().map(|one| (key.clone(), one)));
-            namespaces.extend(dependencies.parents().map(|(_, parent)| parent.namespace.clone()));
-            if let Some(class) = new.filter(|_| !kind.resource().is_namespaced) {
-                namespaces.extend(self.namespaces_adopted_by(key, class));
-            }
-        } else if !self.follows_dependent_routes(key, old, new) {
+                    .flatten()
+                    .any(|one| (self.is_managed)(&self.objects, key, one))
+        };
+        if !((is_parent || Kind::ROUTES.contains(kind)) && may_be_managed()) {
             return BTreeSet::new();
         }
-        namespaces
-            .iter()
-            .flat_map(|namespace| self.policy_sources(namespace))
-            .collect()
-    }
-
-    /// Whether a change of a shared object waits for a list of its own namespace. That gives the earlier changes of the routes
-    /// that use it time to apply, so that they are not overtaken and closed.
-    fn follows_dependent_routes(
-        &self,
-        key: &ObjectKey,
-        old: Option<&Manifest>,
-        new: Option<&Manifest>,
-    ) -> bool {
-        let is_used_by_waiting_route = |shared: &ObjectKey| {
-            let namespaces = self.route_gate.waiting_namespaces();
-            let mut others = namespaces.filter(|namespace| *namespace != key.1.namespace);
-            (key.1.namespace.is_empty() || key.0 == Kind::ReferenceGrant || self.has_grants(&key.1.namespace))
-                && others.any(|namespace| self.dependencies_of_namespace(namespace).contains(shared))
+        let applies = |source: &&WatchSource| {
+            let queued = self.route_gate.keys(Kind::Gateway).map(|(_, name)| name);
+            let mut gateways = self
+                .objects
+                .iter(Kind::Gateway)
+                .map(|(name, _)| name)
+                .chain(queued);
+            is_parent || source.covers(name) || gateways.any(|name| source.covers(name))
         };
-        match (key.0, new) {
-            (Kind::Service, None) => is_used_by_waiting_route(key),
-            _ => {
-                may_expose_routes(key.0, old, new)
-                    && shared_objects(key, old, new)
-                        .iter()
-                        .any(|shared| shared.0 == Kind::Gateway || is_used_by_waiting_route(shared))
-            }
-        }
-    }
-
-    fn has_grants(&self, namespace: &str) -> bool {
-        self.objects
-            .iter_in(Kind::ReferenceGrant, namespace)
-            .next()
-            .is_some()
-    }
-
-    fn policy_sources(&self, namespace: &str) -> impl Iterator<Item = WatchSource> {
-        Kind::POLICIES.into_iter().filter_map(move |kind| {
-            let (source, _) = source_of(&self.sources, &(kind, Name::new(namespace, "")))?;
-            Some(source.clone())
-        })
-    }
-
-    /// Returns the namespaces with a route or Gateway that becomes this controller's through the version `class` of `key`.
-    fn namespaces_adopted_by(&self, key: &ObjectKey, class: &Manifest) -> BTreeSet<String> {
-        let mut next = self.objects.clone();
-        next.insert(key.0, key.1.clone(), class.clone());
-        let kinds = Kind::ROUTES.into_iter().chain([Kind::Gateway]);
-        let all = kinds.flat_map(|kind| {
-            self.objects
-                .iter(kind)
-                .map(move |(name, one)| ((kind, name.clone()), one))
-        });
-        let adopted = all.filter(|(key, one)| {
-            !(self.is_managed)(&self.objects, key, one) && (self.is_managed)(&next, key, one)
-        });
-        adopted.map(|((_, name), _)| name.namespace).collect()
-    }
-
-    /// Lists the policies of the namespaces with routes on `parent`, whose change may serve them in a new place. The change does
-    /// not wait for these lists.
-    fn list_attached_namespaces(&mut self, parent: &ObjectKey) {
-        // At the start, all routes wait for their own lists.
-        let sources = self
-            .sources
-            .keys()
-            .filter(|source| self.was_ever_synced && source.kind == Kind::RoutePolicy);
-        let namespaces = sources.filter_map(|source| source.namespace.clone());
-        let attached =
-            namespaces.filter(|namespace| self.dependencies_of_namespace(namespace).contains(parent));
-        for namespace in attached.collect::<Vec<_>>() {
-            let lists = self.policy_sources(&namespace).collect();
-            self.route_gate.await_lists(&namespace, lists);
-        }
+        let policies = self.sources.keys().filter(|source| source.has_policies());
+        policies.filter(applies).cloned().collect()
     }
 
     /// Whether the scope of `source` has a route or Gateway after the queued changes.
     pub(super) fn has_routes(&self, source: &WatchSource) -> bool {
         Kind::ROUTES.into_iter().chain([Kind::Gateway]).any(|kind| {
-            let queued = self.route_gate.changes(kind, source.namespace.as_deref());
-            let stored = self.objects.iter(kind).map(|(name, _)| name);
-            let mut names = stored.chain(queued.map(|((_, name), _)| name));
+            let queued = self.route_gate.keys(kind).map(|(_, name)| name);
+            let mut names = self.objects.iter(kind).map(|(name, _)| name).chain(queued);
             names.any(|name| source.covers(name) && !self.is_deleted(&(kind, name.clone())))
         })
     }
 
-    /// Returns the objects of `kind`, a kind of parent, that have a queued change and are or were this controller's.
-    pub(super) fn queued_parents(&self, kind: Kind) -> impl Iterator<Item = &Name> {
-        self.route_gate.changes(kind, None).filter_map(|(key, queued)| {
-            let mut versions = queued.into_iter().chain(self.objects.get(key.0, &key.1));
-            versions
-                .any(|one| (self.is_managed)(&self.objects, key, one))
-                .then_some(&key.1)
+    /// Whether a change of a class, Gateway or `ListenerSet` that is or was this controller's is queued.
+    pub(super) fn has_queued_parents(&self) -> bool {
+        let mut queued = Kind::ROUTE_PARENTS
+            .into_iter()
+            .flat_map(|kind| self.route_gate.keys(kind));
+        queued.any(|key| {
+            let mut versions = self
+                .route_gate
+                .versions(key)
+                .chain(self.objects.get(key.0, &key.1));
+            versions.any(|one| (self.is_managed)(&self.objects, key, one))
         })
     }
 
@@ -189,33 +110,26 @@ impl Store {
         self.route_gate.get(key).is_some_and(Option::is_none)
     }
 
-    /// Closes the outdated objects of each namespace whose changes have waited for `timeout`. Returns those namespaces, and the
-    /// time at which the next one would join them.
-    pub(crate) fn close_stalled_namespaces(
+    /// Stores the queued changes whose turn has come, and calls `request_list` for the lists that the others wait for. Call it
+    /// after each batch of events. Returns the arrival of the oldest change that still waits.
+    pub(crate) fn release_changes(
         &mut self,
         now: Instant,
-        timeout: Duration,
-    ) -> (BTreeSet<String>, Option<Instant>) {
-        let waiting = self.route_gate.waiting_since();
-        let deadlines = waiting.map(|(namespace, since)| (since + timeout, namespace));
-        let (stalled, others): (Vec<_>, Vec<_>) = deadlines.partition(|(deadline, _)| *deadline <= now);
-        let next = others.into_iter().map(|(deadline, _)| deadline).min();
-        let stalled: BTreeSet<_> = stalled
-            .into_iter()
-            .map(|(_, namespace)| namespace.to_owned())
-            .collect();
-        for namespace in &stalled {
-            self.close_outdated_objects(Some(namespace));
+        request_list: impl FnMut(&WatchSource, Ticket),
+    ) -> Option<Instant> {
+        for (key, object) in self.route_gate.release(now, request_list) {
+            self.queued_initial_objects.remove(&key);
+            self.set(key, object);
         }
-        (stalled, next)
+        self.queued_initial_objects
+            .retain(|key| self.route_gate.get(key).is_some());
+        self.route_gate.waiting_since()
     }
 
-    /// Closes the objects whose deletion is queued, and the routes that wait for a required policy, so that they do not serve
-    /// through an outage. It covers one namespace, or all.
-    fn close_outdated_objects(&mut self, namespace: Option<&str>) {
-        let queued = Kind::ALL
-            .into_iter()
-            .flat_map(|kind| self.route_gate.changes(kind, namespace));
+    /// Closes the objects whose deletion is queued, and the routes that wait for a required policy, so
+    /// that they do not serve through an outage.
+    pub(crate) fn close_outdated_objects(&mut self) {
+        let queued = Kind::ALL.into_iter().flat_map(|kind| self.route_gate.keys(kind));
         let gains_policy = |key: &ObjectKey| {
             let stored = self
                 .objects
@@ -227,7 +141,6 @@ impl Store {
                 .is_some_and(|(old, new)| adds_required_policy(old, new))
         };
         let outdated: Vec<_> = queued
-            .map(|(key, _)| key)
             .filter(|key| self.is_deleted(key) || gains_policy(key))
             .cloned()
             .collect();
@@ -253,16 +166,15 @@ impl Store {
                 if self.objects.get(kind, name).is_none() && source_of(&self.sources, &key).is_some() {
                     self.put(kind, name.clone(), object.clone());
                     if self.route_gate.get(&key).is_none() {
-                        self.route_gate
-                            .push((key, None), BTreeSet::new(), BTreeSet::new());
+                        self.route_gate.push(key, None, BTreeSet::new());
                     }
                 }
             }
         }
-        self.close_outdated_objects(None);
+        self.close_outdated_objects();
     }
 
-    pub(super) fn set(&mut self, (kind, name): ObjectKey, object: Option<Manifest>) {
+    fn set(&mut self, (kind, name): ObjectKey, object: Option<Manifest>) {
         match object {
             Some(object) => self.put(kind, name, object),
             None => self.remove(kind, &name),

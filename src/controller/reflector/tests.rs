@@ -1,11 +1,6 @@
 //! Tests the order in which the store applies changes.
 
-mod cluster;
-mod laws;
-mod namespaces;
-
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -97,12 +92,6 @@ impl Fixture {
     fn answer_all(&mut self) {
         let requests = std::mem::take(&mut self.requests);
         self.answer(requests);
-    }
-
-    /// Lets the waiting changes time out. Returns whether there are any.
-    fn stall(&mut self) -> bool {
-        let (stalled, _) = self.store.close_stalled_namespaces(now(), Duration::ZERO);
-        !stalled.is_empty()
     }
 
     fn has(&self, kind: Kind, text: &str) -> bool {
@@ -207,7 +196,7 @@ fn a_deleted_service_keeps_its_endpoints_until_the_queue_stalls() {
     fixture.delete(Kind::Service, "a");
     fixture.delete(Kind::EndpointSlice, "a-1");
     assert!(fixture.has(Kind::EndpointSlice, "a-1"));
-    fixture.stall();
+    fixture.store.close_outdated_objects();
     assert!(!fixture.has(Kind::EndpointSlice, "a-1"));
 }
 
@@ -287,7 +276,7 @@ fn a_cached_route_stays_closed_until_its_replacement_applies() {
 }
 
 #[test]
-fn a_denied_namespace_stalls_only_while_it_has_routes() {
+fn a_denied_namespace_blocks_the_queue_only_while_it_has_routes() {
     let [routes, policies] = [Kind::HttpRoute, Kind::RoutePolicy].map(|kind| WatchSource {
         kind,
         namespace: Some("shop".to_owned()),
@@ -299,10 +288,10 @@ fn a_denied_namespace_stalls_only_while_it_has_routes() {
     }
     fixture.send(&policies, SourceEvent::Forbidden);
     fixture.answer_all();
-    assert!(fixture.stall());
+    assert!(fixture.store.release_changes(now(), |_, _| {}).is_some());
     fixture.send(&routes, SourceEvent::Deleted(name));
     fixture.answer_all();
-    assert!(!fixture.stall());
+    assert!(fixture.store.release_changes(now(), |_, _| {}).is_none());
 }
 
 #[test]
@@ -326,7 +315,7 @@ fn a_route_that_gains_a_required_policy_is_closed_while_the_queue_stalls() {
         let (mut fixture, old) = (Fixture::new(), name(Kind::HttpRoute, "old"));
         let spec = json!({"parentRefs": [{"name": "web"}], "rules": [{"filters": [{"type": filter}]}]});
         fixture.put(Kind::HttpRoute, "old", &spec);
-        fixture.stall();
+        fixture.store.close_outdated_objects();
         assert_eq!(
             fixture.store.snapshot().objects.is_closed(Kind::HttpRoute, &old),
             is_closed
