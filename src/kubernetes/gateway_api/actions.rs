@@ -111,7 +111,7 @@ impl Action {
             match extension_guard(reference) {
                 Guard::RoutePolicy(name) => self.route_policy_names.push(name),
                 Guard::KongPlugin(name) => self.kong_plugin_names.push(name),
-                Guard::Service(_) | Guard::Unknown => {
+                Guard::Service(_) | Guard::Mirror(_) | Guard::Unknown => {
                     unresolved.push(Problem::new("InvalidKind", UNKNOWN_EXTENSION_MESSAGE));
                     return Err(unsupported(UNKNOWN_EXTENSION_MESSAGE));
                 }
@@ -141,9 +141,12 @@ impl RuleContext<'_> {
 /// Returns the parts of a rule in `namespace` that may restrict access, whether or not they are valid.
 pub(super) fn guards(filters: &[Filter], backends: &[BackendRef], namespace: &str) -> Vec<Guard> {
     let filters = filters.iter().chain(backends.iter().flat_map(|one| &one.filters));
-    let of_filters = filters.filter_map(|filter| match &filter.extension_ref {
-        Some(reference) => Some(extension_guard(reference)),
-        None => (filter.r#type == "ExternalAuth").then_some(Guard::Unknown),
+    let of_filters = filters.filter_map(|filter| match (&filter.extension_ref, &filter.request_mirror) {
+        (Some(reference), _) => Some(extension_guard(reference)),
+        (None, Some(mirror)) if filter.r#type == "RequestMirror" => {
+            Some(Guard::Mirror(mirror.backend_ref.backend.target_name(namespace)))
+        }
+        _ => (filter.r#type == "ExternalAuth").then_some(Guard::Unknown),
     });
     let services = backends
         .iter()

@@ -50,6 +50,8 @@ pub(crate) enum Guard {
     KongPlugin(String),
     /// A backend, which can have plugins and policies.
     Service(Name),
+    /// A Service that gets copies of the requests. Its plugins and policies do not apply to them.
+    Mirror(Name),
     /// A filter that Weir does not know.
     Unknown,
 }

@@ -193,6 +193,10 @@ fn an_invalid_protected_rule_opens_no_backend_and_closes_no_other_namespace() {
 
 /// Returns the answer of the open route `web/site` for the Service `backend`, beside an invalid protected rule in `app`.
 fn answer_beside_mistake(backend: &str, mistake_backend: &str, grants: &str) -> String {
+    answer_with_filters("", backend, mistake_backend, grants)
+}
+
+fn answer_with_filters(filters: &str, backend: &str, mistake_backend: &str, grants: &str) -> String {
     let route = |head, rule: &str, backend| {
         format!(
             "- {{kind: HTTPRoute, {head}, spec: {{parentRefs: [{{name: all, namespace: infra}}], rules: [
@@ -208,7 +212,7 @@ fn answer_beside_mistake(backend: &str, mistake_backend: &str, grants: &str) -> 
     let head = "namespace: app, name: mistake, annotations: {konghq.com/plugins: keys}";
     let objects = [
         COMMON_OBJECTS.to_owned(),
-        route("namespace: web, name: site", "", backend),
+        route("namespace: web, name: site", filters, backend),
         route(
             head,
             &format!("matches: [{{{}}}],", ROUTE_MISTAKES[0][0]),
@@ -225,6 +229,13 @@ fn an_invalid_protected_rule_closes_another_namespace_only_for_a_service_that_bo
     assert_eq!(answer_beside_mistake("web", "web", "app to web"), "500");
     assert_eq!(answer_beside_mistake("web", "web", ""), "web_one_8080");
     assert_eq!(answer_beside_mistake("web", "app", "app to web"), "web_one_8080");
+}
+
+#[test]
+fn an_invalid_protected_rule_closes_a_route_that_mirrors_to_its_service() {
+    let mirror = "filters: [{type: RequestMirror, requestMirror: {backendRef: {namespace: app, name: one, port: 8080}}}],";
+    assert_eq!(answer_with_filters(mirror, "web", "app", "web to app"), "500");
+    assert_eq!(answer_with_filters(mirror, "web", "app", ""), "web_one_8080");
 }
 
 #[test]

@@ -49,6 +49,7 @@ pub(super) fn mark_protected_rules(
                     plugins.of_service(name, objects) == Restriction::Access
                         || limits.has_deny_list(Kind::Service, name, None)
                 }),
+                Guard::Mirror(_) => false,
                 Guard::Unknown => true,
             });
             rule.is_protected |= is_restricted
@@ -71,7 +72,9 @@ pub(super) fn mark_protected_rules(
 /// Returns the groups of a rule of the route `key`: its namespace, and the Services that it names and may use.
 fn groups_of((kind, route): &ObjectKey, rule: &Rule, grants: &ReferenceGrants) -> BTreeSet<String> {
     let services = rule.guards.iter().filter_map(|guard| match guard {
-        Guard::Service(name) if grants.permits((*kind, &route.namespace), Kind::Service, name) => {
+        Guard::Service(name) | Guard::Mirror(name)
+            if grants.permits((*kind, &route.namespace), Kind::Service, name) =>
+        {
             Some(name.to_string())
         }
         _ => None,
