@@ -37,11 +37,27 @@ const KEY_SYNONYMS: [(&str, &[&str]); 15] = [
 
 /// Returns the remedy for the key `unknown` in the section at `path`, which has the `known` keys.
 pub(crate) fn unknown_key_remedy(path: &KeyPath, unknown: &str, known: &[&str]) -> String {
+    let is_rule = known.contains(&"windows") && known.contains(&"matches");
     let other_form = match unknown {
-        "paths" | "location" if known.contains(&"path_prefix") => {
-            Some("use `path_prefix: PATH`; for several paths, give each its own entry in `matches`")
-        }
+        "paths" | "location" if known.contains(&"path_prefix") => Some(
+            "use `path_prefix: PATH`; for several paths, give each its own entry in `matches`; for an expression, use `path_regex`",
+        ),
         "paths" | "location" if known.contains(&"matches") => Some("use `matches: [{path_prefix: PATH}]`"),
+        "path" if known.contains(&"targets") => {
+            Some("add the path to each target, as in `targets: [http://app:8080/api]`")
+        }
+        "path" if is_rule => {
+            Some("use `matches: [{path_prefix: PATH}]`, or `matches: [{path: PATH}]` for that path alone")
+        }
+        "hosts" if is_rule && known.contains(&"route") => {
+            Some("set `hosts` on a route, and name that route in the rule's `route`")
+        }
+        "allow" | "deny" if known.contains(&"ip_restriction") => {
+            Some("move it into `ip_restriction` for addresses, or into `auth` for consumers and groups")
+        }
+        "windows" | "rate" | "limit" | "limits" | "rate_limit" if known.contains(&"custom_id") => {
+            Some("add a rule to the top-level list `rules`, with `for: consumer:NAME`")
+        }
         "nodelay" if known.contains(&"burst") => Some("remove it: a rule delays requests only with `queue`"),
         "limit" | "rate_limit" if known.contains(&"rules") => Some(RULES_REMEDY),
         _ => None,

@@ -114,6 +114,15 @@ fn a_misplaced_key_is_sent_to_its_section_unless_that_is_a_guess() {
             "only with `queue`",
         ),
         ("routes: [{name: a, respond: {}, timeout: 5s}]", "valid keys are"),
+        (
+            "rules: [{name: a, rate: 5/s, hosts: a.test}]",
+            "the rule's `route`",
+        ),
+        ("rules: [{name: a, rate: 5/s, path: /api}]", "path_prefix"),
+        (
+            "consumers: [{name: a, windows: 5/minute}]",
+            "`for: consumer:NAME`",
+        ),
         ("proxy: {timeout: 5s}", "valid keys are"),
         ("name: a", "valid keys are"),
     ] {

@@ -14,7 +14,7 @@ struct Mistake {
     requests: &'static [(&'static str, &'static str, u16)],
 }
 
-const MISTAKES: [Mistake; 9] = [
+const MISTAKES: [Mistake; 10] = [
     Mistake {
         file: "routes: [{name: a, «paths: [/api]|path_prefix: /api», respond: {}}]",
         remedy: "use `path_prefix: PATH`",
@@ -47,8 +47,13 @@ const MISTAKES: [Mistake; 9] = [
     },
     Mistake {
         file: "rules: [{name: a, windows: 1/year, «path: /a|matches: [{path: /a}]»}]",
-        remedy: "move it to `rules[].matches[].path`",
+        remedy: "`matches: [{path: PATH}]` for that path alone",
         requests: &[("a", "", 200), ("a", "", 429), ("b", "", 200)],
+    },
+    Mistake {
+        file: "routes: [{name: a, respond: {}, «deny: [127.0.0.1]|ip_restriction: {deny: [127.0.0.1]}»}]",
+        remedy: "move it into `ip_restriction` for addresses",
+        requests: &[("", "", 403)],
     },
     Mistake {
         file: "rules: [{name: a, windows: 1/year, «paths: [/a]|matches: [{path_prefix: /a}]»}]",

@@ -45,7 +45,9 @@ fn read_token_bucket(
     if section.has("burst") && !section.has("rate") {
         // A window beside the rate would still cap the burst.
         let remedy = match section.has("windows") {
-            true => "replace `windows` with `rate` (or `--limit` with `--rate`), or remove this key",
+            true => {
+                "replace `windows` with `rate` (or `--limit` with `--rate`) but keep any longer quota, or remove this key"
+            }
             false => "set `rate`, such as `10/second`, or remove this key",
         };
         section.reject("burst", "requires `rate`", remedy);
