@@ -232,7 +232,11 @@ cases!({
         provoke: &[],
         traffic: &[Send(BOTH, 4, "")],
         says: &["`when_without_share` and `overflow` are `deny`", "`bounded.min_roster` is `all`", "restart"],
-        remedy: &[Edit(BOTH, "3, when_without_share: local", "all"), Restart(BOTH)],
+        // The new processes still audit the last windows of the old settings, one window after each has ended.
+        remedy: &[
+            Edit(BOTH, "3, when_without_share: local", "all"), Restart(BOTH),
+            AwaitWindow(5), AwaitWindow(5), AwaitWindow(5),
+        ],
         ..EXCEEDED
     },
 });
