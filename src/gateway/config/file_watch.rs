@@ -142,14 +142,11 @@ impl FileWatcher {
     /// Starts watching `paths`, with blocking I/O. `before` holds the digests that were taken before the files were loaded.
     /// Files without a digest in `before` are hashed now.
     pub(crate) fn new(before: &FileDigests, paths: Vec<PathBuf>) -> Self {
-        let mut loaded = FileDigests::at(paths);
-        for (path, digest) in &mut loaded.0 {
-            if let Some(seen) = before.0.get(path) {
-                *digest = *seen;
-            }
-        }
+        let known = paths
+            .iter()
+            .filter_map(|path| Some((path.clone(), *before.0.get(path)?)));
         Self {
-            loaded_digests: loaded,
+            loaded_digests: FileDigests(known.collect()).with(paths),
             ..Self::default()
         }
     }
