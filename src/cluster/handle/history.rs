@@ -49,12 +49,7 @@ impl ClusterHandle {
     /// fallen silent affects only the windows that its crash would.
     #[must_use]
     pub fn may_lack_hits_of(&self, peer: &ReplicaId, window: Window) -> bool {
-        let status = self.status();
-        let silence = status
-            .peers
-            .iter()
-            .find(|it| it.replica == *peer)
-            .and_then(|it| it.last_heard);
+        let silence = silence_of(peer, &self.status());
         let is_live = self.view.borrow().peers.iter().any(|(live, _)| live == peer);
         is_live && silence.is_none_or(|silence| silence < FAILED_PEER_SILENCE)
             || self.lock_coverage_history().may_have_unsent_hits(peer, window)
@@ -229,9 +224,11 @@ impl ClusterHandle {
         let has_newcomer = members.iter().any(is_joining);
         // `members` omits a process that has crashed soon after its start, for a few seconds.
         let view = Arc::clone(&self.view.borrow());
-        history
-            .last_frames
-            .update(&view.members, |member| silence_of(member, &status), clocks);
+        history.last_frames.update(
+            &view.members,
+            |member| silence_of(&member.replica, &status),
+            clocks,
+        );
         if has_newcomer {
             history.record_last_frames(members);
         }
@@ -264,17 +261,17 @@ fn published_text(history: &CoverageHistory) -> String {
 
 /// Returns the time of the last frame from `member`, or its start time if no frame has arrived.
 fn last_seen(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
-    match silence_of(member, status) {
+    match silence_of(&member.replica, status) {
         Some(silence) => now.minus(silence),
         None if member.is_self => now,
         None => started_at(&member.replica),
     }
 }
 
-fn silence_of(member: &Member, status: &ClusterStatus) -> Option<Duration> {
+fn silence_of(replica: &ReplicaId, status: &ClusterStatus) -> Option<Duration> {
     status
         .peers
         .iter()
-        .find(|peer| peer.replica == member.replica)?
+        .find(|peer| peer.replica == *replica)?
         .last_heard
 }
