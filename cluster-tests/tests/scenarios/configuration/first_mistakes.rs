@@ -167,8 +167,8 @@ async fn seeds_are_sent_to_the_section_in_which_they_join_a_cluster() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_named_once_with_the_flag_that_changes_it() {
-    let stranger = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let taken = stranger.local_addr().unwrap().to_string();
+    let other_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let taken = other_listener.local_addr().unwrap().to_string();
     let others = [
         "--admin",
         "127.0.0.1:0",
