@@ -8,13 +8,13 @@ use weir_kubernetes::{Objects, Translation};
 use weir_telemetry::log::error;
 
 use crate::metrics::ApiserverMetrics;
-use crate::reflector::{Snapshot, SyncState};
+use crate::reflector::{Snapshot, SnapshotMeta, SyncState};
 
-/// The result of a translation, and whether its input was up to date.
+/// The result of a translation, and the state of its input.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReconcileResult {
     pub(crate) desired: Arc<Translation>,
-    pub(crate) is_from_current_objects: bool,
+    pub(crate) input: SnapshotMeta,
 }
 
 /// The callback that translates all objects into the desired statuses, Events and Services.
@@ -35,7 +35,7 @@ pub(crate) async fn reconcile(
             () = refresh.notified(), if revision.is_some() => revision = None,
         }
         let snapshot = Arc::clone(&snapshots.borrow_and_update());
-        let meta = snapshot.meta;
+        let meta = &snapshot.meta;
         let mut desired = Arc::clone(&results.borrow().desired);
         if revision != Some(meta.revision) {
             let (translate, objects) = (Arc::clone(&translate), snapshot.objects.clone());
@@ -54,7 +54,7 @@ pub(crate) async fn reconcile(
         }
         results.send_replace(ReconcileResult {
             desired,
-            is_from_current_objects: meta.is_up_to_date,
+            input: meta.clone(),
         });
         metrics.set_cache_in_use(meta.sync_state == SyncState::UsingCachedObjects);
         sync_state.send_replace(meta.sync_state);

@@ -1,11 +1,11 @@
-//! Tells the controller which changes of objects can affect Weir's routes, and so must keep their order (ADR 88).
+//! Tells the controller which changes of objects can affect Weir's routes, and so must keep their order (ADR 95).
 
 use serde_json::Value;
 
 use crate::backend::SERVICE_NAME_LABEL;
 use crate::ingress::{ManagedIngressClasses, REPLACEABLE_CONTROLLERS};
 use crate::options::{CLASS_ANNOTATION, Options};
-use crate::policy::target_key;
+use crate::policy::policy_targets;
 use crate::resources::{Kind, Manifest, Name, Objects, array_items};
 
 impl Kind {
@@ -110,10 +110,9 @@ pub fn waits_for_routes<'q>(
         | (Kind::KongPlugin | Kind::KongClusterPlugin, None, _) => false,
         // A new policy protects at once, unless it may be meant for the next version of its target.
         (Kind::LimitPolicy | Kind::RoutePolicy, None, Some(policy)) => {
-            let policy = policy.to_value();
-            array_items(&policy["spec"]["targetRefs"])
-                .filter_map(|target| target_key(&serde_json::from_value(target.clone()).ok()?, name))
-                .any(|key| objects.get(key.0, &key.1).is_some() && queued(&key).is_some())
+            policy_targets(&policy.to_value(), name)
+                .iter()
+                .any(|key| objects.get(key.0, &key.1).is_some() && queued(key).is_some())
         }
         _ => true,
     }

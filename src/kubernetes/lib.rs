@@ -19,14 +19,18 @@
 //! - `route_policy`: `RoutePolicy` objects as route settings.
 //! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.
+//! - `dependencies`: the objects that the routes of several namespaces share.
+//! - `changed_requests`: the requests that changes of routes affect.
 //! - `translate`: runs these steps in order.
 //! - `references`: lists the Secrets and `ConfigMap`s to load.
 //! - `changes`: selects the changes that must keep their order.
 //! - `check`: runs the translation on manifest files.
 
 mod backend;
+mod changed_requests;
 mod changes;
 mod check;
+mod dependencies;
 mod document;
 mod gateway_api;
 mod ingress;
@@ -46,11 +50,13 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
+pub use changed_requests::{ChangedRequests, Wait};
 pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
+pub use dependencies::{Dependencies, controlled_objects, may_expose_routes, shared_objects};
 pub use gateway_api::services::gateway_of_service;
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;
 pub use report::{Event, StatusUpdate, UnenforcedObject};
-pub use resources::{ApiResource, CanonicalJson, Kind, Manifest, Name, Objects};
+pub use resources::{ApiResource, CanonicalJson, Kind, Manifest, Name, Objects, Overtaken};
 pub use translate::{Translation, translate};

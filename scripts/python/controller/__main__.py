@@ -17,6 +17,7 @@ PARTS = (
     "policies",
     "required",
     "isolation",
+    "namespaces",
     "switches",
     "memory",
     "outage",

@@ -4,7 +4,7 @@ import sys
 
 from conformance import report
 
-PARTS = ("gitops", "helm", "bounded", "openshift", "gateway_api")
+PARTS = ("gitops", "helm", "bounded", "openshift", "tenants", "gateway_api")
 
 if not set(sys.argv[1:]) <= set(PARTS):
     sys.exit(f"usage: scripts/suites/cluster [{'|'.join(PARTS)}]...")

@@ -4,7 +4,7 @@
 //! - `watcher`: lists and watches one source.
 //! - `reference_tracker`: selects the Secrets and `ConfigMap`s to fetch.
 //! - `fetcher`: fetches them.
-//! - `route_gate`: queues changes until the policies have been listed again.
+//! - `route_gate`: queues the changes of each namespace until the policies have been listed again.
 //! - `store`: applies the events to the objects.
 //! - `publisher`: batches the events, and publishes snapshots.
 //! - `object_cache`: stores a snapshot on disk.
@@ -25,5 +25,5 @@ pub(crate) use object_cache::{ObjectCache, checksum_of};
 pub(crate) use publisher::{EVENT_QUEUE_CAPACITY, Loader, ReferencesFn};
 pub(crate) use source::{WatchSource, name};
 pub use store::SyncState;
-pub(crate) use store::{IsManagedFn, Snapshot, Store};
+pub(crate) use store::{IsManagedFn, Snapshot, SnapshotMeta, Store};
 pub(crate) use watcher::Watcher;

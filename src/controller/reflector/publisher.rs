@@ -46,7 +46,7 @@ pub(crate) async fn publish_snapshots(
     timing: Timing,
     metrics: Arc<ApiserverMetrics>,
 ) {
-    let (mut held_until, mut stall_deadline) = (None, None);
+    let (mut held_until, mut stall_deadline, mut stalled) = (None, None, BTreeSet::new());
     let mut sync_timeout = pin!(sleep(timing.initial_sync_timeout));
     let mut batch = Vec::new();
     // Status-only changes are published with a delay, because thousands of statuses can be written in a row.
@@ -77,17 +77,20 @@ pub(crate) async fn publish_snapshots(
             _ => {}
         }
         metrics.set_forbidden_kinds(store.forbidden());
-        let waiting_since = store.release_changes(now(), |source, ticket| {
+        store.release_changes(now(), timing.stall_timeout, |source, ticket| {
             if let Some(requests) = loader.list_requests.get(source) {
                 requests.send_replace(ticket);
             }
         });
-        stall_deadline = waiting_since.map(|since| since + timing.stall_timeout);
-        let is_stalled = stall_deadline.take_if(|deadline| *deadline <= now()).is_some();
-        metrics.set_stalled(is_stalled);
-        if is_stalled {
-            store.close_outdated_objects();
+        let were_stalled = stalled;
+        (stalled, stall_deadline) = store.close_stalled_namespaces(now(), timing.stall_timeout);
+        for namespace in stalled.difference(&were_stalled) {
+            warn!(
+                namespace,
+                "changes of routes are waiting for a list of the policies, or for another namespace"
+            );
         }
+        metrics.set_stalled(!stalled.is_empty());
         for fetch in store.start_fetches(&*loader.find_references) {
             let _ = loader.fetch_requests.send(fetch);
         }
@@ -167,7 +170,12 @@ pub(crate) async fn update_cache(
     let (mut revision, mut is_failing) = (None, false);
     while snapshots.changed().await.is_ok() {
         let snapshot = Arc::clone(&snapshots.borrow_and_update());
-        if snapshot.meta.sync_state != SyncState::Synced || revision == Some(snapshot.meta.revision) {
+        // The file cannot mark a route as exposed, so a node that started from it would serve the route.
+        let is_safe = snapshot.objects.overtaken.is_empty();
+        if snapshot.meta.sync_state != SyncState::Synced
+            || !is_safe
+            || revision == Some(snapshot.meta.revision)
+        {
             continue;
         }
         revision = Some(snapshot.meta.revision);

@@ -50,11 +50,6 @@ impl WatchSource {
         )
     }
 
-    /// Returns whether the objects protect routes that do not refer to them.
-    pub(super) fn has_policies(&self) -> bool {
-        Kind::POLICIES.contains(&self.kind)
-    }
-
     pub(super) fn covers(&self, name: &Name) -> bool {
         let namespace = self.namespace.as_deref();
         namespace.is_none_or(|namespace| namespace == name.namespace)

@@ -147,7 +147,16 @@ impl StatusWriter {
         // would never be deleted.
         let is_uninstalling =
             self.history.has_seen_owner_service && self.ownership.owner_references(objects).is_none();
-        if snapshot.meta.is_up_to_date && result.is_from_current_objects && !is_uninstalling {
+        let states = [&snapshot.meta, &result.input];
+        let is_current = |namespace: &str| {
+            (states.iter()).all(|meta| meta.is_up_to_date && !meta.outdated_namespaces.contains(namespace))
+        };
+        let has_current_gateway = |write: &Write| {
+            write
+                .gateway(objects)
+                .is_none_or(|name| is_current(&name.namespace))
+        };
+        if is_current(&self.ownership.namespace) && !is_uninstalling {
             writes.extend(diff::service_writes(desired, objects, &self.ownership, |service| {
                 if self.history.logged_errors.insert((Kind::Service, ErrorKind::Conflict)) {
                     warn!(
@@ -156,7 +165,9 @@ impl StatusWriter {
                     );
                 }
             }));
-            for removal in diff::unused_service_deletions(desired, objects, &self.ownership) {
+            writes.retain(has_current_gateway);
+            let removals = diff::unused_service_deletions(desired, objects, &self.ownership);
+            for removal in removals.into_iter().filter(has_current_gateway) {
                 let (_, name) = removal.target();
                 let since = since.get(name).copied().unwrap_or(now);
                 self.history.services_unused_since.insert(name.clone(), since);

@@ -102,9 +102,10 @@ async fn routes_wait_and_are_reported_while_policies_cannot_be_listed() {
 }
 
 #[tokio::test]
-async fn a_route_waits_only_for_its_own_namespace_and_those_of_gateways() {
+async fn a_route_waits_only_for_its_own_namespace_and_those_of_its_gateways() {
     let server = Server::start().await;
     server.put_object("Gateway", "infra", "web", json!({}));
+    server.put_object("Gateway", "other", "web", json!({}));
     let mut options = controller_options(&server).await;
     options.watched_namespaces = ["infra", "other", "shop"].map(str::to_owned).into();
     options.timing.watch_idle_timeout = WAIT_TIMEOUT * 2;
@@ -119,7 +120,13 @@ async fn a_route_waits_only_for_its_own_namespace_and_those_of_gateways() {
     let before = lists();
     server.set_fault("RoutePolicy", Fault::SilentWatch);
     server.put_object("RoutePolicy", "infra", "keys", json!({}));
-    server.put_object("HTTPRoute", "shop", "new", json!({}));
+    let parents = json!([{"namespace": "infra", "name": "web"}]);
+    server.put_object(
+        "HTTPRoute",
+        "shop",
+        "new",
+        json!({"spec": {"parentRefs": parents}}),
+    );
     node.wait_for_sync(&server).await;
     assert!(!*was_exposed.borrow());
     assert_eq!(lists() - before, 2);

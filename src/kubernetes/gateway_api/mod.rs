@@ -29,7 +29,7 @@ mod tls_policy_status;
 pub(crate) use attachment::{Attachment, attached_listeners};
 pub(crate) use gateway_status::{class_status, gateway_statuses};
 pub(crate) use gateways::{Gateway, INGRESS_GATEWAY};
-pub(crate) use listeners::Listener;
+pub(crate) use listeners::{AllowedNamespaces, Listener};
 pub(crate) use route_status::route_status;
 pub(crate) use services::{NGINX_SETTINGS_ANNOTATION, ServiceState};
 pub(crate) use tenancy::{HostOwners, HostSharingPolicy};

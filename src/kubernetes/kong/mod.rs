@@ -31,7 +31,7 @@ mod translate;
 
 pub(crate) use conversion::KongConfig;
 pub(crate) use merge::merge_plugin_settings;
-pub(crate) use plugins::{RestrictingPluginLookup, Restriction};
+pub(crate) use plugins::{PLUGINS_ANNOTATION, RestrictingPluginLookup, Restriction};
 pub(crate) use route_annotations::apply_route_annotations as apply_annotations;
 pub(crate) use status::build_status_updates;
 pub(crate) use translate::translate;

@@ -16,7 +16,7 @@ use crate::resources::{
 use crate::validation::{covers_all_ip_addresses, error_message};
 
 /// The annotation that lists the plugins of an object.
-const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
+pub(crate) const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
 
 /// Access control plugins that Kong refuses to scope to a consumer, because they identify or select the consumer.
 const AUTH_PLUGINS: [&str; 13] = [

@@ -12,4 +12,6 @@ mod targets;
 
 pub(crate) use consumers::KnownConsumers;
 pub(crate) use status::{PolicyWarnings, StatusContext, find_warnings};
-pub(crate) use targets::{TargetIndex, missing_section_message, report_invalid_targets, target_key};
+pub(crate) use targets::{
+    TargetIndex, missing_section_message, policy_targets, report_invalid_targets, target_key,
+};

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use serde_json::Value;
+
 use crate::gateway_api::{Gateway, Listener};
 use crate::report::UnenforcedMessages;
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::policy::PolicySpec;
-use crate::resources::{Kind, Name, ObjectKey, Objects, ParsedObject, Problem};
+use crate::resources::{Kind, Name, ObjectKey, Objects, ParsedObject, Problem, array_items};
 use crate::route_table::{PolicyTargetId, ProxyRoute};
 
 /// The kinds of objects that a policy can target.
@@ -80,6 +82,13 @@ impl TargetIndex {
 /// Returns the object that `target` of `policy` names, if its kind is supported.
 pub(crate) fn target_key(target: &PolicyTarget, policy: &Name) -> Option<ObjectKey> {
     Some((target_kind(target)?, Name::new(&*policy.namespace, &*target.name)))
+}
+
+/// Returns the supported targets of the policy `name`, whose manifest is `policy`.
+pub(crate) fn policy_targets(policy: &Value, name: &Name) -> Vec<ObjectKey> {
+    let targets = array_items(&policy["spec"]["targetRefs"]);
+    let keys = targets.filter_map(|target| target_key(&serde_json::from_value(target.clone()).ok()?, name));
+    keys.collect()
 }
 
 /// Reports the targets of `policy` that do not exist or are not supported, and a policy without any.

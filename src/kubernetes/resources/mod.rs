@@ -30,7 +30,7 @@ pub use manifest::{CanonicalJson, Manifest};
 pub(crate) use names::{
     has_only_name_characters, is_alphanumeric_or, matches_wildcard, shorten_to_dns_label, with_hash,
 };
-pub use objects::{Name, Objects};
+pub use objects::{Name, Objects, Overtaken};
 pub(crate) use objects::{ObjectKey, origin, origin_key};
 pub(crate) use parse::{
     Lenient, Metadata, ObjectReference, ParsedObject, array_items, parse_error_prefix, prefixed_annotations,

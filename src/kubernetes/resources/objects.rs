@@ -65,6 +65,27 @@ pub struct Objects {
     is_partial: bool,
     /// Whether the node could not list the `RoutePolicy` objects, so that some may be missing.
     pub may_lack_route_policies: bool,
+    /// The later changes that have applied ahead of those of a stalled namespace, by that namespace.
+    pub overtaken: BTreeMap<String, Overtaken>,
+}
+
+/// What has changed elsewhere while earlier changes of a namespace wait. Its routes were not written for that state.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Overtaken {
+    /// The routes that may have lost the protection of a shared object.
+    pub routes: BTreeSet<(Kind, Name)>,
+    /// The changed Gateways and `ListenerSet`s, each with its previous version.
+    pub parents: BTreeMap<(Kind, Name), Option<Manifest>>,
+}
+
+impl Overtaken {
+    /// Adds what `later` has recorded.
+    pub fn extend(&mut self, later: Self) {
+        self.routes.extend(later.routes);
+        for (key, previous) in later.parents {
+            self.parents.entry(key).or_insert(previous);
+        }
+    }
 }
 
 impl Objects {
@@ -78,7 +99,13 @@ impl Objects {
     /// Removes an object and returns it.
     pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
         self.closed.remove(&(kind, name.clone()));
-        self.by_kind.get_mut(&kind)?.remove(name)
+        let of_kind = self.by_kind.get_mut(&kind)?;
+        let object = of_kind.remove(name);
+        // Equality must not depend on whether a kind has ever had objects.
+        if of_kind.is_empty() {
+            self.by_kind.remove(&kind);
+        }
+        object
     }
 
     /// Ends the access that an outdated object gives, without passing its requests to other routes. Returns whether anything changed.
@@ -98,6 +125,18 @@ impl Objects {
     /// Returns all objects of `kind`, sorted by name.
     pub fn iter(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
         self.by_kind.get(&kind).into_iter().flatten()
+    }
+
+    /// Returns the objects of `kind` in `namespace`, sorted by name.
+    pub fn iter_in(&self, kind: Kind, namespace: &str) -> impl Iterator<Item = (&Name, &Manifest)> {
+        let later = self
+            .by_kind
+            .get(&kind)
+            .map(|all| all.range(Name::new(namespace, "")..));
+        later
+            .into_iter()
+            .flatten()
+            .take_while(move |(name, _)| name.namespace == namespace)
     }
 
     /// Returns the object with this kind and name.

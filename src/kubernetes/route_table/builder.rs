@@ -29,15 +29,16 @@ struct RuleVariant {
     client_cert_gateway_index: Option<usize>,
     /// Whether the backends are called over TLS because the listener uses TLS.
     uses_listener_tls: bool,
+    is_exposed: bool,
 }
 
 /// Builds the table of `routes`, which are in the order of precedence. `policies_of` returns the policies of a Gateway's listener.
+/// `is_exposed` selects the routes to close for a host on a port of a Gateway.
 pub(crate) fn build<'r>(
-    gateways: &[Gateway<'_>],
-    entrances: &[ServiceState],
-    routes: &'r [Route<'_>],
-    attachments: &[Vec<Attachment>],
+    (gateways, entrances): (&[Gateway<'_>], &[ServiceState]),
+    (routes, attachments): (&'r [Route<'_>], &[Vec<Attachment>]),
     policies_of: impl Fn(&Name, &Listener) -> ListenerPolicies,
+    is_exposed: impl Fn(&Route<'_>, &Gateway<'_>, u16, &Hostname) -> bool,
 ) -> RouteTable<'r> {
     let of_host = |socket: &GatewayPort, host: &Hostname| {
         let gateway = &gateways[socket.gateway_index];
@@ -65,6 +66,13 @@ pub(crate) fn build<'r>(
     let mut claims: Vec<HostClaims> = sockets.iter().map(claims_of).collect();
     let mut wanted = Vec::new();
     for (position, route) in routes.iter().enumerate() {
+        let of_host = |socket: &GatewayPort, host: &Hostname| {
+            let gateway = &gateways[socket.gateway_index];
+            (
+                of_host(socket, host),
+                is_exposed(route, gateway, socket.port, host),
+            )
+        };
         for (index, rule) in route.rules.iter().enumerate() {
             let variants = split_into_variants(position, rule, &sockets, &mut claims, &of_host);
             let numbered = variants.into_iter().enumerate();
@@ -158,7 +166,7 @@ fn split_into_variants(
     rule: &Rule,
     sockets: &[GatewayPort],
     claims: &mut [HostClaims],
-    limits: &dyn Fn(&GatewayPort, &Hostname) -> ListenerPolicies,
+    limits: &dyn Fn(&GatewayPort, &Hostname) -> (ListenerPolicies, bool),
 ) -> BTreeMap<RuleVariant, Vec<String>> {
     let redirect = rule.action.filters.redirect.as_ref();
     let needs_port = redirect.is_some_and(|redirect| redirect.uses_listener_port);
@@ -172,7 +180,7 @@ fn split_into_variants(
             for host in hosts {
                 by_limits.entry(limits(socket, &host)).or_default().push(host);
             }
-            for (limits, hosts) in by_limits {
+            for ((limits, is_exposed), hosts) in by_limits {
                 let variant = RuleVariant {
                     priority,
                     hosts,
@@ -185,6 +193,7 @@ fn split_into_variants(
                     client_cert_gateway_index: (needs_client && socket.presents_backend_client_cert)
                         .then_some(socket.gateway_index),
                     uses_listener_tls: may_follow_tls && socket.has_tls,
+                    is_exposed,
                 };
                 variants.entry(variant).or_default().push(socket.name.clone());
             }
@@ -250,6 +259,7 @@ fn proxy_route<'r>(
         is_https_bootstrap: variant.is_https_bootstrap,
         policy_settings: Vec::new(),
         policy_error: None,
+        is_exposed: variant.is_exposed,
         plugin_set_index: rule.plugin_set_index,
         source_rule: None,
         action,

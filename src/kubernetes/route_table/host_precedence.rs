@@ -126,6 +126,7 @@ impl HostClaims {
             is_https_bootstrap: false,
             policy_settings: Vec::new(),
             policy_error: None,
+            is_exposed: false,
             plugin_set_index: 0,
             source_rule: None,
             action: std::borrow::Cow::Owned(Action::error(404)),

@@ -67,6 +67,8 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) policy_settings: Vec<(&'static str, Item)>,
     /// The reason why a `RoutePolicy` cannot be enforced, so that the route rejects all requests.
     pub(crate) policy_error: Option<String>,
+    /// Whether a change of a shared object has overtaken the waiting changes of the route's namespace.
+    pub(super) is_exposed: bool,
     /// The index of the route's set of Kong plugins.
     pub(crate) plugin_set_index: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
@@ -75,7 +77,7 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Closes the routes that `objects` marks as closed, and those whose parents were all deleted.
+    /// Closes the exposed routes, those that `objects` marks as closed, and those whose parents were all deleted.
     pub(crate) fn close_outdated_routes(&mut self, routes: &[Route<'_>], objects: &Objects) {
         for one in &mut self.routes {
             let Some((index, _)) = one.source_rule else {
@@ -91,7 +93,10 @@ impl RouteTable<'_> {
                 let namespace = parent.namespace.as_ref().unwrap_or(&route.name.namespace);
                 objects.is_closed(kind, &Name::new(namespace, &parent.name))
             };
-            if objects.is_closed(route.kind, route.name) || route.parents.iter().all(is_deleted) {
+            if one.is_exposed
+                || objects.is_closed(route.kind, route.name)
+                || route.parents.iter().all(is_deleted)
+            {
                 one.policy_error = Some("its deletion or new policy is waiting to be applied".to_owned());
             }
         }

@@ -1,4 +1,4 @@
-//! An invalid protected rule among random routes of two namespaces on one host opens no backend, and closes no other namespace (ADR 88).
+//! An invalid protected rule among random routes of two namespaces on one host opens no backend, and closes no other namespace (ADR 95).
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

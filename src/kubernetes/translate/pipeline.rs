@@ -7,6 +7,7 @@ use weir_config::document::Item;
 use weir_config::{Config, Origin};
 
 use super::outcomes::RouteOutcomes;
+use super::overtaken::ExposedRoutes;
 use super::protection;
 use crate::backend::{BackendResolver, TlsPolicies};
 use crate::document::put_all;
@@ -140,7 +141,13 @@ fn run_pipeline(
             .chain(route_policies.targets.for_listener(gateway, listener))
             .collect()
     };
-    let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
+    let exposed = ExposedRoutes::new(objects);
+    let mut table = route_table::build(
+        (&gateways, &entrances),
+        (&routes, &attachments),
+        policies_of,
+        |route, gateway, port, host| exposed.contains(route, gateway, port, host),
+    );
     for index in &table.unserved_gateways {
         let gateway = gateways[*index].object.name;
         let message =

@@ -4,7 +4,9 @@
 //! complete list without it, or because the resource type no longer exists.
 //!
 //! - `ordering`: decides which changes wait in the route gate.
+//! - `namespaces`: releases the queues, and relates them to each other.
 
+mod namespaces;
 mod ordering;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,14 +61,16 @@ pub(crate) struct Snapshot {
 }
 
 /// The revision and sync state of a snapshot.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SnapshotMeta {
     /// Increases whenever an object changes.
     pub(crate) revision: u64,
     pub(crate) sync_state: SyncState,
     /// Whether Gateways, Ingresses and Services are up to date. If so, any of them that is absent from the snapshot is known to
-    /// be deleted.
+    /// be deleted, except in `outdated_namespaces`.
     pub(crate) is_up_to_date: bool,
+    /// The namespaces whose own watch of one of these kinds has failed, or in which a change of a Gateway waits.
+    pub(crate) outdated_namespaces: BTreeSet<String>,
 }
 
 /// The in-memory store of all watched objects.
@@ -172,11 +176,11 @@ impl Store {
                 SourceState::Watching
             }
             SourceEvent::Applied(name, object) => {
-                self.submit(source, (source.kind, name), Some(object));
+                self.submit(source, (source.kind, name), Some(object), false);
                 state
             }
             SourceEvent::Deleted(name) => {
-                self.submit(source, (source.kind, name.clone()), None);
+                self.submit(source, (source.kind, name.clone()), None, false);
                 // A fetch that is in flight may still return the deleted object, so fetch it again.
                 self.reference_tracker.invalidate(&(source.kind, name));
                 state
@@ -202,7 +206,7 @@ impl Store {
         match state {
             // A node that was never allowed to list the policies serves without them.
             SourceState::Watching | SourceState::Forbidden => ListOutcome::Answered,
-            // A namespace that is being deleted loses Weir's role, and must not block the others.
+            // A namespace that is being deleted loses Weir's role, and its queue would never end.
             _ if self.forbidden.contains(source) && !self.has_routes(source) => ListOutcome::Answered,
             _ if self.has_objects(source) => ListOutcome::Failed,
             // The node knows of no policy, such as after the CRD was installed without a change of its role.
@@ -351,27 +355,33 @@ impl Store {
             }
             _ => true,
         };
+        let unknown = self.sources.iter().filter(|source| !is_known(*source));
+        let unknown = unknown.map(|(source, _)| source.namespace.clone().unwrap_or_default());
+        let parents = [Kind::GatewayClass, Kind::IngressClass, Kind::Gateway].into_iter();
+        let queued = parents.flat_map(|kind| self.queued_parents(kind));
+        let outdated: BTreeSet<_> = unknown.chain(queued.map(|name| name.namespace.clone())).collect();
         let sync_state = self.sync_state();
         SnapshotMeta {
             revision: self.revision,
             sync_state,
             is_up_to_date: sync_state == SyncState::Synced
-                && self.sources.iter().all(is_known)
-                && self.queued_initial_objects.is_empty()
-                && !self.has_queued_parents(),
+                && !outdated.contains("")
+                && self.queued_initial_objects.is_empty(),
+            outdated_namespaces: outdated,
         }
     }
 
     fn replace_source_objects(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
         let known = self.objects.iter(source.kind).map(|(name, _)| name);
-        let known = known.chain(self.route_gate.keys(source.kind).map(|(_, name)| name));
+        let queued = self.route_gate.changes(source.kind, source.namespace.as_deref());
+        let known = known.chain(queued.map(|((_, name), _)| name));
         let gone = known.filter(|name| source.covers(name) && !listed.contains(name));
         for name in gone.cloned().collect::<Vec<_>>() {
-            self.submit(source, (source.kind, name), None);
+            self.submit(source, (source.kind, name), None, true);
         }
         for (name, object) in objects {
-            self.submit(source, (source.kind, name), Some(object));
+            self.submit(source, (source.kind, name), Some(object), true);
         }
     }
 
@@ -548,7 +558,7 @@ mod tests {
             );
             store.apply(&build_watch_source(kind), SourceEvent::Listed(Vec::new()));
             store.apply(&build_watch_source(kind), SourceEvent::ListEnded(Ticket::MAX));
-            store.release_changes(now(), |_, _| {});
+            store.release_changes(now(), std::time::Duration::from_secs(10), |_, _| {});
             assert_eq!(
                 (store.meta().sync_state, store.forbidden()),
                 (SyncState::Synced, [].into())

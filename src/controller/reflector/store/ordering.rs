@@ -1,13 +1,16 @@
-//! Passes the store's changes through the route gate (ADR 88).
+//! Decides which of the store's changes wait in the route gate, and for which lists (ADR 95).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tokio::time::Instant;
-use weir_kubernetes::{Kind, Manifest, Objects, adds_required_policy, waits_for_routes};
+use weir_kubernetes::{
+    Kind, Manifest, Name, Objects, adds_required_policy, may_expose_routes, shared_objects, waits_for_routes,
+};
 
 use super::{Store, source_of};
 use crate::reflector::reference_tracker::ObjectKey;
-use crate::reflector::route_gate::Ticket;
+use crate::reflector::route_gate::Change;
 use crate::reflector::source::WatchSource;
 
 /// The callback that returns whether a version of a route, or of one of its parents, belongs to this controller.
@@ -15,7 +18,13 @@ pub(crate) type IsManagedFn = Box<dyn Fn(&Objects, &ObjectKey, &Manifest) -> boo
 
 impl Store {
     /// Stores or queues the version `object` from `source`, or its deletion.
-    pub(super) fn submit(&mut self, source: &WatchSource, key: ObjectKey, object: Option<Manifest>) {
+    pub(super) fn submit(
+        &mut self,
+        source: &WatchSource,
+        key: ObjectKey,
+        object: Option<Manifest>,
+        is_from_list: bool,
+    ) {
         let stored = self.objects.get(key.0, &key.1);
         let last = self.route_gate.get(&key).map_or(stored, Option::as_ref);
         let is_same = match (last, &object) {
@@ -28,28 +37,43 @@ impl Store {
                 None => self.set(key, object),
             };
         }
-        let lists = self.lists_for(&key, last, object.as_ref());
         let is_initial = self.sources.get(source).is_some_and(|state| !state.is_listed());
         let is_first = is_initial && stored.is_none();
         let queued = |key: &ObjectKey| self.route_gate.get(key).map(Option::as_ref);
         let follows_routes = !self.route_gate.is_empty()
             && !is_first
             && waits_for_routes(&self.objects, &key, object.as_ref(), queued);
+        let lists = self.lists_for(&key, last, object.as_ref());
         let waits = !lists.is_empty() || queued(&key).is_some() || follows_routes;
         if !waits {
             return self.set(key, object);
         }
-        let is_void = stored.is_none() && object.is_none();
+        let is_parent = Kind::ROUTE_PARENTS.contains(&key.0);
+        let shared = match is_parent && lists.is_empty() {
+            true => BTreeSet::new(),
+            false => shared_objects(&key, last, object.as_ref()),
+        };
+        let (is_void, old) = (stored.is_none() && object.is_none(), last.cloned());
+        if is_parent && !lists.is_empty() && may_expose_routes(key.0, last, object.as_ref()) {
+            self.list_attached_namespaces(&key);
+        }
         if is_first {
             self.queued_initial_objects.insert(key.clone());
         }
-        self.route_gate.push(key.clone(), object, lists);
+        let change = Change {
+            key: key.clone(),
+            old,
+            new: object,
+            shared_objects: shared,
+            is_from_list,
+        };
+        self.route_gate.push(change, lists);
         if is_void {
             self.route_gate.discard(&key);
         }
     }
 
-    /// Returns the sources of the policies that can apply to the change of an object from `old` to `new`.
+    /// Returns the sources of the policies that the change of an object from `old` to `new` waits for.
     fn lists_for(
         &self,
         key: &ObjectKey,
@@ -57,52 +81,85 @@ impl Store {
         new: Option<&Manifest>,
     ) -> BTreeSet<WatchSource> {
         let (kind, name) = key;
-        let is_parent = Kind::ROUTE_PARENTS.contains(kind);
+        let versions = || [old, new].into_iter().flatten();
         // The stored parents decide who manages an object, so they must be current.
         let may_be_managed = || {
             !self.was_ever_synced
-                || self.has_queued_parents()
-                || [old, new]
-                    .into_iter()
-                    .flatten()
-                    .any(|one| (self.is_managed)(&self.objects, key, one))
+                || versions().any(|one| (self.is_managed)(&self.objects, key, one))
+                || (Kind::ROUTE_PARENTS.into_iter()).any(|kind| self.queued_parents(kind).next().is_some())
         };
-        if !((is_parent || Kind::ROUTES.contains(kind)) && may_be_managed()) {
+        if !((Kind::ROUTE_PARENTS.contains(kind) || Kind::ROUTES.contains(kind)) && may_be_managed()) {
             return BTreeSet::new();
         }
-        let applies = |source: &&WatchSource| {
-            let queued = self.route_gate.keys(Kind::Gateway).map(|(_, name)| name);
-            let mut gateways = self
-                .objects
-                .iter(Kind::Gateway)
-                .map(|(name, _)| name)
-                .chain(queued);
-            is_parent || source.covers(name) || gateways.any(|name| source.covers(name))
-        };
-        let policies = self.sources.keys().filter(|source| source.has_policies());
-        policies.filter(applies).cloned().collect()
+        let mut namespaces = BTreeSet::from([name.namespace.clone()]);
+        let dependencies = self.dependencies_of(versions().map(|one| (key.clone(), one)));
+        namespaces.extend(dependencies.parents().map(|(_, parent)| parent.namespace.clone()));
+        if let Some(class) = new.filter(|_| !kind.resource().is_namespaced) {
+            namespaces.extend(self.namespaces_adopted_by(key, class));
+        }
+        namespaces
+            .iter()
+            .flat_map(|namespace| self.policy_sources(namespace))
+            .collect()
+    }
+
+    fn policy_sources(&self, namespace: &str) -> impl Iterator<Item = WatchSource> {
+        Kind::POLICIES.into_iter().filter_map(move |kind| {
+            let (source, _) = source_of(&self.sources, &(kind, Name::new(namespace, "")))?;
+            Some(source.clone())
+        })
+    }
+
+    /// Returns the namespaces with a route or Gateway that becomes this controller's through the version `class` of `key`.
+    fn namespaces_adopted_by(&self, key: &ObjectKey, class: &Manifest) -> BTreeSet<String> {
+        let mut next = self.objects.clone();
+        next.insert(key.0, key.1.clone(), class.clone());
+        let kinds = Kind::ROUTES.into_iter().chain([Kind::Gateway]);
+        let all = kinds.flat_map(|kind| {
+            self.objects
+                .iter(kind)
+                .map(move |(name, one)| ((kind, name.clone()), one))
+        });
+        let adopted = all.filter(|(key, one)| {
+            !(self.is_managed)(&self.objects, key, one) && (self.is_managed)(&next, key, one)
+        });
+        adopted.map(|((_, name), _)| name.namespace).collect()
+    }
+
+    /// Lists the policies of the namespaces with routes on `parent`, whose change may serve them in a new place. The change waits
+    /// for these lists only until such a namespace stalls.
+    fn list_attached_namespaces(&mut self, parent: &ObjectKey) {
+        // At the start, all routes wait for their own lists.
+        let sources = self
+            .sources
+            .keys()
+            .filter(|source| self.was_ever_synced && source.kind == Kind::RoutePolicy);
+        let namespaces = sources.filter_map(|source| source.namespace.clone());
+        let attached =
+            namespaces.filter(|namespace| self.dependencies_of_namespace(namespace).contains(parent));
+        for namespace in attached.collect::<Vec<_>>() {
+            let lists = self.policy_sources(&namespace).collect();
+            self.route_gate.list_for_parent(&namespace, lists);
+        }
     }
 
     /// Whether the scope of `source` has a route or Gateway after the queued changes.
     pub(super) fn has_routes(&self, source: &WatchSource) -> bool {
         Kind::ROUTES.into_iter().chain([Kind::Gateway]).any(|kind| {
-            let queued = self.route_gate.keys(kind).map(|(_, name)| name);
-            let mut names = self.objects.iter(kind).map(|(name, _)| name).chain(queued);
+            let queued = self.route_gate.changes(kind, source.namespace.as_deref());
+            let stored = self.objects.iter(kind).map(|(name, _)| name);
+            let mut names = stored.chain(queued.map(|((_, name), _)| name));
             names.any(|name| source.covers(name) && !self.is_deleted(&(kind, name.clone())))
         })
     }
 
-    /// Whether a change of a class, Gateway or `ListenerSet` that is or was this controller's is queued.
-    pub(super) fn has_queued_parents(&self) -> bool {
-        let mut queued = Kind::ROUTE_PARENTS
-            .into_iter()
-            .flat_map(|kind| self.route_gate.keys(kind));
-        queued.any(|key| {
-            let mut versions = self
-                .route_gate
-                .versions(key)
-                .chain(self.objects.get(key.0, &key.1));
-            versions.any(|one| (self.is_managed)(&self.objects, key, one))
+    /// Returns the objects of `kind`, a kind of parent, that have a queued change and are or were this controller's.
+    pub(super) fn queued_parents(&self, kind: Kind) -> impl Iterator<Item = &Name> {
+        self.route_gate.changes(kind, None).filter_map(|(key, queued)| {
+            let mut versions = queued.into_iter().chain(self.objects.get(key.0, &key.1));
+            versions
+                .any(|one| (self.is_managed)(&self.objects, key, one))
+                .then_some(&key.1)
         })
     }
 
@@ -110,26 +167,33 @@ impl Store {
         self.route_gate.get(key).is_some_and(Option::is_none)
     }
 
-    /// Stores the queued changes whose turn has come, and calls `request_list` for the lists that the others wait for. Call it
-    /// after each batch of events. Returns the arrival of the oldest change that still waits.
-    pub(crate) fn release_changes(
+    /// Closes the outdated objects of each namespace whose changes have waited for `timeout`. Returns those namespaces, and the
+    /// time at which the next batch of changes would stall.
+    pub(crate) fn close_stalled_namespaces(
         &mut self,
         now: Instant,
-        request_list: impl FnMut(&WatchSource, Ticket),
-    ) -> Option<Instant> {
-        for (key, object) in self.route_gate.release(now, request_list) {
-            self.queued_initial_objects.remove(&key);
-            self.set(key, object);
+        timeout: Duration,
+    ) -> (BTreeSet<String>, Option<Instant>) {
+        let waiting = self.route_gate.waiting_since();
+        let deadlines = waiting.map(|(namespace, since)| (since + timeout, namespace));
+        let (stalled, others): (Vec<_>, Vec<_>) = deadlines.partition(|(deadline, _)| *deadline <= now);
+        let next = others.into_iter().map(|(deadline, _)| deadline).min();
+        let stalled: BTreeSet<_> = stalled
+            .into_iter()
+            .map(|(_, namespace)| namespace.to_owned())
+            .collect();
+        for namespace in &stalled {
+            self.close_outdated_objects(Some(namespace));
         }
-        self.queued_initial_objects
-            .retain(|key| self.route_gate.get(key).is_some());
-        self.route_gate.waiting_since()
+        (stalled, next)
     }
 
-    /// Closes the objects whose deletion is queued, and the routes that wait for a required policy, so
-    /// that they do not serve through an outage.
-    pub(crate) fn close_outdated_objects(&mut self) {
-        let queued = Kind::ALL.into_iter().flat_map(|kind| self.route_gate.keys(kind));
+    /// Closes the objects whose deletion is queued, and the routes that wait for a required policy, so that they do not serve
+    /// through an outage. It covers one namespace, or all.
+    fn close_outdated_objects(&mut self, namespace: Option<&str>) {
+        let queued = Kind::ALL
+            .into_iter()
+            .flat_map(|kind| self.route_gate.changes(kind, namespace));
         let gains_policy = |key: &ObjectKey| {
             let stored = self
                 .objects
@@ -141,6 +205,7 @@ impl Store {
                 .is_some_and(|(old, new)| adds_required_policy(old, new))
         };
         let outdated: Vec<_> = queued
+            .map(|(key, _)| key)
             .filter(|key| self.is_deleted(key) || gains_policy(key))
             .cloned()
             .collect();
@@ -166,15 +231,22 @@ impl Store {
                 if self.objects.get(kind, name).is_none() && source_of(&self.sources, &key).is_some() {
                     self.put(kind, name.clone(), object.clone());
                     if self.route_gate.get(&key).is_none() {
-                        self.route_gate.push(key, None, BTreeSet::new());
+                        let change = Change {
+                            key,
+                            old: Some(object.clone()),
+                            new: None,
+                            shared_objects: BTreeSet::new(),
+                            is_from_list: true,
+                        };
+                        self.route_gate.push(change, BTreeSet::new());
                     }
                 }
             }
         }
-        self.close_outdated_objects();
+        self.close_outdated_objects(None);
     }
 
-    fn set(&mut self, (kind, name): ObjectKey, object: Option<Manifest>) {
+    pub(super) fn set(&mut self, (kind, name): ObjectKey, object: Option<Manifest>) {
         match object {
             Some(object) => self.put(kind, name, object),
             None => self.remove(kind, &name),

@@ -1,10 +1,16 @@
 //! Tests the order in which the store applies changes.
 
+mod cluster;
+mod laws;
+mod namespaces;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use weir_kubernetes::{ControllerOptions, Kind, Manifest, Name, Objects, is_managed};
 
 use super::route_gate::Ticket;
@@ -16,7 +22,10 @@ use crate::clock::now;
 struct Fixture {
     store: Store,
     requests: BTreeMap<WatchSource, Ticket>,
+    now: Instant,
 }
+
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn source(kind: Kind) -> WatchSource {
     WatchSource {
@@ -46,6 +55,7 @@ impl Fixture {
                 Box::new(move |all, key, one| is_managed(all, key, one, &options)),
             ),
             requests: BTreeMap::new(),
+            now: now(),
         }
     }
 
@@ -66,9 +76,14 @@ impl Fixture {
 
     fn send(&mut self, source: &WatchSource, event: SourceEvent) {
         self.store.apply(source, event);
-        self.store.release_changes(now(), |source, ticket| {
-            self.requests.insert(source.clone(), ticket);
-        });
+        self.release();
+    }
+
+    fn release(&mut self) {
+        self.store
+            .release_changes(self.now, STALL_TIMEOUT, |source, ticket| {
+                self.requests.insert(source.clone(), ticket);
+            });
         self.store.start_fetches(&|_| BTreeSet::new());
     }
 
@@ -92,6 +107,21 @@ impl Fixture {
     fn answer_all(&mut self) {
         let requests = std::mem::take(&mut self.requests);
         self.answer(requests);
+    }
+
+    /// Lets the waiting changes time out. Returns whether there are any.
+    fn stall(&mut self) -> bool {
+        self.now += STALL_TIMEOUT;
+        self.release();
+        let (stalled, _) = self.store.close_stalled_namespaces(self.now, STALL_TIMEOUT);
+        !stalled.is_empty()
+    }
+
+    fn has_waiting_changes(&mut self) -> bool {
+        let (_, next_stall) = self
+            .store
+            .close_stalled_namespaces(self.now, 1000 * STALL_TIMEOUT);
+        next_stall.is_some()
     }
 
     fn has(&self, kind: Kind, text: &str) -> bool {
@@ -196,7 +226,7 @@ fn a_deleted_service_keeps_its_endpoints_until_the_queue_stalls() {
     fixture.delete(Kind::Service, "a");
     fixture.delete(Kind::EndpointSlice, "a-1");
     assert!(fixture.has(Kind::EndpointSlice, "a-1"));
-    fixture.store.close_outdated_objects();
+    fixture.stall();
     assert!(!fixture.has(Kind::EndpointSlice, "a-1"));
 }
 
@@ -276,7 +306,7 @@ fn a_cached_route_stays_closed_until_its_replacement_applies() {
 }
 
 #[test]
-fn a_denied_namespace_blocks_the_queue_only_while_it_has_routes() {
+fn a_denied_namespace_stalls_only_while_it_has_routes() {
     let [routes, policies] = [Kind::HttpRoute, Kind::RoutePolicy].map(|kind| WatchSource {
         kind,
         namespace: Some("shop".to_owned()),
@@ -288,10 +318,10 @@ fn a_denied_namespace_blocks_the_queue_only_while_it_has_routes() {
     }
     fixture.send(&policies, SourceEvent::Forbidden);
     fixture.answer_all();
-    assert!(fixture.store.release_changes(now(), |_, _| {}).is_some());
+    assert!(fixture.stall());
     fixture.send(&routes, SourceEvent::Deleted(name));
     fixture.answer_all();
-    assert!(fixture.store.release_changes(now(), |_, _| {}).is_none());
+    assert!(!fixture.stall());
 }
 
 #[test]
@@ -315,7 +345,7 @@ fn a_route_that_gains_a_required_policy_is_closed_while_the_queue_stalls() {
         let (mut fixture, old) = (Fixture::new(), name(Kind::HttpRoute, "old"));
         let spec = json!({"parentRefs": [{"name": "web"}], "rules": [{"filters": [{"type": filter}]}]});
         fixture.put(Kind::HttpRoute, "old", &spec);
-        fixture.store.close_outdated_objects();
+        fixture.stall();
         assert_eq!(
             fixture.store.snapshot().objects.is_closed(Kind::HttpRoute, &old),
             is_closed

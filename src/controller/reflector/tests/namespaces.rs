@@ -1,0 +1,329 @@
+//! The places at which the queues of two namespaces meet.
+
+use serde_json::{Value, json};
+use weir_kubernetes::{ControllerOptions, Kind, Name};
+
+use super::STALL_TIMEOUT;
+use super::cluster::{Answer, Cluster, Edit, answers, deletion, gateway, object, policy, route, rule, write};
+
+fn open(namespace: &str) -> Answer {
+    Answer::Open(format!("{namespace}_app_80"))
+}
+
+fn protected(namespace: &str) -> Answer {
+    Answer::Protected(format!("{namespace}_app_80"))
+}
+
+/// Returns a cluster that watches each namespace, in which `shop` serves `/` and `blog` serves `/blog`.
+fn cluster_with(edits: impl IntoIterator<Item = Edit>) -> Cluster {
+    let mut cluster = Cluster::new(true);
+    cluster.apply(route("shop/site", "infra/web", &[rule("/", "shop", false)]));
+    cluster.apply(route("blog/site", "infra/web", &[rule("/blog", "blog", false)]));
+    cluster.apply(policy("blog/keys", &[]));
+    edits.into_iter().for_each(|edit| cluster.apply(edit));
+    cluster.settle();
+    cluster
+}
+
+fn served<const N: usize>(cluster: &Cluster, paths: [&str; N]) -> [Answer; N] {
+    answers(&cluster.served(), paths.map(|path| (80, path)))
+}
+
+/// Whether the node has the server's version of an object.
+fn is_applied(cluster: &Cluster, kind: Kind, name: &Name) -> bool {
+    cluster.served().get(kind, name) == cluster.server.get(kind, name)
+}
+
+fn finish_lists_except_of_blog(cluster: &mut Cluster) {
+    for namespace in ["infra", "shop"] {
+        cluster.finish_lists(namespace);
+    }
+}
+
+fn manifest(kind: Kind, namespace: &str, name: &str, object: Value) -> Edit {
+    (kind, Name::new(namespace, name), Some(object.into()))
+}
+
+fn admin_route(namespace: &str, is_protected: bool) -> Edit {
+    route(
+        &format!("{namespace}/admin"),
+        "infra/web",
+        &[rule("/admin", namespace, is_protected)],
+    )
+}
+
+#[test]
+fn a_rule_that_moves_to_a_slow_namespace_stays_until_it_arrives() {
+    for (is_protected, answer) in [(true, protected as fn(&str) -> Answer), (false, open)] {
+        let mut cluster = cluster_with([admin_route("shop", is_protected), policy("shop/keys", &[])]);
+        cluster.apply(admin_route("blog", is_protected));
+        cluster.apply(deletion(Kind::HttpRoute, "shop/admin"));
+        finish_lists_except_of_blog(&mut cluster);
+        assert_eq!(
+            served(&cluster, ["/admin", "/", "/blog"]),
+            [answer("shop"), open("shop"), open("blog")]
+        );
+        cluster.node.stall();
+        let stalled = if is_protected {
+            Answer::Closed
+        } else {
+            open("shop")
+        };
+        assert_eq!(served(&cluster, ["/admin"]), [stalled]);
+        assert_eq!(
+            is_applied(&cluster, Kind::HttpRoute, &Name::new("shop", "admin")),
+            !is_protected
+        );
+        cluster.settle();
+        assert_eq!(served(&cluster, ["/admin"]), [answer("blog")]);
+    }
+}
+
+#[test]
+fn a_broader_route_waits_only_for_a_protected_rule_that_takes_its_requests() {
+    for (waiting, expected) in [
+        (rule("/admin", "blog", true), Answer::NotFound),
+        (rule("/admin", "blog", false), open("shop")),
+        (rule("/administration", "blog", true), open("shop")),
+        (rule("/", "blog", true), open("shop")),
+    ] {
+        let mut cluster = cluster_with([deletion(Kind::HttpRoute, "shop/site")]);
+        cluster.apply(route("blog/new", "infra/web", std::slice::from_ref(&waiting)));
+        cluster.apply(admin_route("shop", false));
+        finish_lists_except_of_blog(&mut cluster);
+        assert_eq!(served(&cluster, ["/admin"]), [expected], "{waiting}");
+        cluster.settle();
+    }
+}
+
+#[test]
+fn ingresses_keep_their_order_only_if_they_compete_for_requests() {
+    let ingress = |namespace: &str, host: &str, path: &str| {
+        let backend = json!({"service": {"name": "app", "port": {"number": 80}}});
+        let paths = json!([{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]);
+        let annotations = json!({"nginx.ingress.kubernetes.io/whitelist-source-range": "10.0.0.0/8"});
+        let spec = json!({"ingressClassName": "weir", "rules": [{"host": host, "http": {"paths": paths}}]});
+        manifest(
+            Kind::Ingress,
+            namespace,
+            "admin",
+            json!({"metadata": {"annotations": annotations}, "spec": spec}),
+        )
+    };
+    let class = json!({"controller": ControllerOptions::default().controller});
+    for (host, path, waits) in [
+        ("a.test", "/admin", true),
+        ("*.test", "/ADMIN/", true),
+        ("a.test", "/(admin|staff)", true),
+        ("a.test", "/~/a[a-z]+", true),
+        ("a.test", "/blog/.*", false),
+        ("b.test", "/admin", false),
+    ] {
+        let mut cluster = cluster_with([
+            object(Kind::IngressClass, "/weir", &class),
+            ingress("shop", "a.test", "/admin"),
+        ]);
+        cluster.apply(ingress("blog", host, path));
+        cluster.apply(deletion(Kind::Ingress, "shop/admin"));
+        finish_lists_except_of_blog(&mut cluster);
+        assert_eq!(
+            is_applied(&cluster, Kind::Ingress, &Name::new("shop", "admin")),
+            !waits,
+            "{host}{path}"
+        );
+    }
+}
+
+#[test]
+fn a_deletion_from_a_list_waits_for_the_creations_in_that_list() {
+    let mut cluster = Cluster::new(false);
+    for edit in [
+        policy("shop/keys", &[]),
+        policy("blog/keys", &[]),
+        admin_route("shop", true),
+    ] {
+        cluster.apply(edit);
+    }
+    cluster.settle();
+    for edit in [admin_route("blog", true), deletion(Kind::HttpRoute, "shop/admin")] {
+        write(&mut cluster.server, edit);
+    }
+    cluster.deliver(Kind::HttpRoute, "shop");
+    cluster.advance_lists("shop");
+    // This pair of changes makes `blog` wait for one more list.
+    cluster.apply(route("blog/site", "infra/web", &[rule("/blog", "blog", false)]));
+    cluster.apply(policy("blog/keys", &["site"]));
+    cluster.advance_lists("shop");
+    assert_eq!(served(&cluster, ["/admin"]), [protected("shop")]);
+    cluster.settle();
+}
+
+/// The lists of the two namespaces never end at the same time, and `blog` changes a route during each.
+#[test]
+fn namespaces_that_wait_for_each_other_apply_during_a_stream_of_changes() {
+    let mut cluster = cluster_with([policy("infra/all", &["web"])]);
+    cluster.apply(route("blog/site", "infra/web", &[rule("/blog", "blog", true)]));
+    for step in 0..8 {
+        cluster.apply(route(
+            "blog/site",
+            "infra/web",
+            &[rule(&format!("/blog{step}"), "blog", true)],
+        ));
+        if step == 0 {
+            cluster.apply(deletion(Kind::RoutePolicy, "infra/all"));
+        }
+        cluster.advance_lists("blog");
+        cluster.finish_lists("infra");
+    }
+    assert!(is_applied(
+        &cluster,
+        Kind::RoutePolicy,
+        &Name::new("infra", "all")
+    ));
+}
+
+#[test]
+fn a_changed_gateway_closes_a_stalled_namespace_only_on_its_new_listeners() {
+    let mut cluster = cluster_with([]);
+    let served = |cluster: &Cluster| answers(&cluster.served(), [(80, "/blog"), (81, "/"), (81, "/blog")]);
+    cluster.apply(gateway("infra/web", "All", &[80, 81]));
+    finish_lists_except_of_blog(&mut cluster);
+    assert_eq!(
+        served(&cluster),
+        [open("blog"), Answer::NotFound, Answer::NotFound]
+    );
+    cluster.node.stall();
+    assert_eq!(served(&cluster), [open("blog"), open("shop"), Answer::Closed]);
+    cluster.settle();
+    assert_eq!(served(&cluster), [open("blog"), open("shop"), open("blog")]);
+}
+
+/// Applies `before`, lets `blog` withdraw `/blog` while its lists do not end, and applies `after`. Returns whether that change waits,
+/// and whether `/blog` is closed once `blog` has stalled. The other routes must be served throughout.
+fn overtake_blog(before: Edit, after: Edit) -> [bool; 2] {
+    let news = route("blog/news", "infra/web", &[rule("/news", "blog", false)]);
+    let mut cluster = cluster_with([before, news]);
+    let (kind, name) = (after.0, after.1.clone());
+    cluster.apply(route(
+        "blog/site",
+        "infra/web",
+        &[rule("/blog/public", "blog", false)],
+    ));
+    cluster.apply(after);
+    finish_lists_except_of_blog(&mut cluster);
+    let waits = !is_applied(&cluster, kind, &name);
+    assert!(!served(&cluster, ["/", "/news", "/blog"]).contains(&Answer::Closed));
+    cluster.node.stall();
+    assert!(is_applied(&cluster, kind, &name) && !served(&cluster, ["/", "/news"]).contains(&Answer::Closed));
+    [waits, served(&cluster, ["/blog"]) == [Answer::Closed]]
+}
+
+#[test]
+fn a_shared_policy_waits_and_closes_the_changed_routes_only_if_it_may_admit_more() {
+    let on_gateway = |kind, gateway: &str, mut spec: Value| {
+        spec["targetRefs"] =
+            json!([{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": gateway}]);
+        object(kind, "infra/all", &spec)
+    };
+    let limit = |gateway, rule: Value| on_gateway(Kind::LimitPolicy, gateway, json!({"rules": [rule]}));
+    let settings = |spec| on_gateway(Kind::RoutePolicy, "web", spec);
+    let (first, second) = ("192.0.2.1", "192.0.2.2");
+    let denying = limit("web", json!({"windows": "5/hour", "deny": first}));
+    let keys = settings(json!({"auth": "on", "readBody": "1KiB"}));
+    let plugin = |plugin: &str, config| {
+        let global =
+            json!({"labels": {"global": "true"}, "annotations": {"kubernetes.io/ingress.class": "weir"}});
+        manifest(
+            Kind::KongClusterPlugin,
+            "",
+            "all",
+            json!({"metadata": global, "plugin": plugin, "config": config}),
+        )
+    };
+    for (before, after, may_admit_more) in [
+        (
+            &denying,
+            limit("web", json!({"windows": "9/hour", "deny": [second, first]})),
+            false,
+        ),
+        (
+            &denying,
+            limit("web", json!({"windows": "5/hour", "deny": second})),
+            true,
+        ),
+        (
+            &denying,
+            limit("web", json!({"windows": "5/hour", "deny": first, "for": second})),
+            true,
+        ),
+        (
+            &denying,
+            limit("other", json!({"windows": "5/hour", "deny": first})),
+            true,
+        ),
+        (&keys, settings(json!({"auth": "on", "readBody": "2KiB"})), false),
+        (&keys, settings(json!({"auth": "off"})), true),
+        (&keys, deletion(Kind::RoutePolicy, "infra/all"), true),
+        (
+            &plugin("key-auth", json!({})),
+            deletion(Kind::KongClusterPlugin, "/all"),
+            true,
+        ),
+        (
+            &plugin("rate-limiting", json!({"hour": 5})),
+            plugin("rate-limiting", json!({"hour": 9})),
+            false,
+        ),
+    ] {
+        assert_eq!(
+            overtake_blog(before.clone(), after.clone()),
+            [may_admit_more; 2],
+            "{after:?}"
+        );
+    }
+}
+
+#[test]
+fn a_class_waits_only_for_the_namespaces_that_it_adopts() {
+    let class = json!({"controllerName": ControllerOptions::default().controller});
+    for (owner, is_applied) in [("blog", false), ("shop", true)] {
+        let other = object(
+            Kind::Gateway,
+            &format!("{owner}/other"),
+            &json!({"gatewayClassName": "new"}),
+        );
+        let mut cluster = cluster_with([other]);
+        cluster.apply(object(Kind::GatewayClass, "/new", &class));
+        finish_lists_except_of_blog(&mut cluster);
+        let has_class = cluster
+            .served()
+            .get(Kind::GatewayClass, &Name::new("", "new"))
+            .is_some();
+        assert_eq!(has_class, is_applied);
+    }
+}
+
+#[test]
+fn a_waiting_gateway_outdates_only_its_own_namespace() {
+    let mut cluster = cluster_with([]);
+    cluster.apply(gateway("blog/web", "Same", &[80]));
+    let meta = cluster.node.store.meta();
+    assert_eq!(
+        (meta.is_up_to_date, meta.outdated_namespaces),
+        (true, ["blog".to_owned()].into())
+    );
+    cluster.settle();
+    assert!(cluster.node.store.meta().outdated_namespaces.is_empty());
+}
+
+#[test]
+fn a_stall_closes_no_deleted_route_of_a_namespace_that_has_just_begun_to_wait() {
+    let mut cluster = cluster_with([]);
+    cluster.apply(deletion(Kind::HttpRoute, "blog/site"));
+    cluster.node.now += STALL_TIMEOUT;
+    cluster.apply(deletion(Kind::HttpRoute, "shop/site"));
+    let now = cluster.node.now;
+    let stall = cluster.node.store.close_stalled_namespaces(now, STALL_TIMEOUT);
+    assert_eq!(stall, (["blog".to_owned()].into(), Some(now + STALL_TIMEOUT)));
+    assert_eq!(served(&cluster, ["/", "/blog"]), [open("shop"), Answer::Closed]);
+}
