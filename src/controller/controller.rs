@@ -191,8 +191,10 @@ impl Controller {
             find_references: self.find_references,
             fetch_requests,
         };
+        let mut store = Store::new(sources, self.is_managed);
+        store.has_exclusive_hosts = Arc::clone(&self.options.has_exclusive_hosts);
         let publishing = publisher::publish_snapshots(
-            (Store::new(sources, self.is_managed), loader),
+            (store, loader),
             events,
             snapshot_sender,
             cache.clone(),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::client::ClientConfig;
@@ -15,6 +17,8 @@ pub struct Options {
     pub namespace: String,
     /// The namespaces to watch; empty for all.
     pub watched_namespaces: Vec<String>,
+    /// Whether each host is reserved for one namespace. A reload can change it.
+    pub has_exclusive_hosts: Arc<AtomicBool>,
     /// The options for writing statuses and Services; `None` disables all writes.
     pub leader: Option<LeaderOptions>,
     /// A file that caches the Kubernetes objects, so that the node can start while the API server is down. It contains Secrets,

@@ -37,20 +37,32 @@ struct Requests {
     /// The Gateway or `ListenerSet`; `None` for an Ingress.
     parent: Option<ObjectKey>,
     listener: Option<String>,
+    /// Whether a change of another object attaches or detaches the route.
+    is_reattached: bool,
     /// The hash of the whole match and of the reference to the parent.
     digest: u64,
 }
 
 impl Requests {
+    /// Returns all requests for the same host.
+    fn whole_host(&self) -> Self {
+        Self {
+            path: String::new(),
+            is_ranked_by_length: false,
+            digest: 0,
+            ..self.clone()
+        }
+    }
+
     fn overlaps(&self, other: &Self) -> bool {
         let both = [self, other];
         let may_share_listener = || match self.parent == other.parent {
             true => self.listener == other.listener || both.iter().any(|one| one.listener.is_none()),
             // A `ListenerSet` can take over a host from its Gateway, or from another one.
-            false => {
-                both.iter().all(|one| one.host != Hostname::Any)
-                    && (both.iter()).any(|one| matches!(one.parent, Some((Kind::ListenerSet, _))))
-            }
+            false => both.iter().any(|one| {
+                let has_hosts = both.iter().all(|one| one.host != Hostname::Any);
+                matches!(one.parent, Some((Kind::ListenerSet, _))) && (has_hosts || one.is_reattached)
+            }),
         };
         self.host.intersection(&other.host).is_some()
             && (self.path.starts_with(&other.path) || other.path.starts_with(&self.path))
@@ -59,10 +71,10 @@ impl Requests {
 
     /// Whether this match is known to win all requests that both have.
     fn precedes(&self, other: &Self) -> bool {
-        self.is_ranked_by_length
-            && other.is_ranked_by_length
-            && self.path.len() > other.path.len()
-            && other.host.covers(&self.host)
+        let has_longer_path =
+            self.is_ranked_by_length && other.is_ranked_by_length && self.path.len() > other.path.len();
+        other.host.covers(&self.host)
+            && (has_longer_path || self.host != other.host && self.parent == other.parent)
     }
 }
 
@@ -112,6 +124,52 @@ impl ChangedRequests {
         };
         for requests in matches_of(route, version).into_keys() {
             self.merge((route.clone(), requests), change);
+        }
+    }
+
+    /// Records that a change of its namespace or `ListenerSet` may attach or detach a `version` of `route`, at an unknown time.
+    pub fn record_attachment(&mut self, route: &ObjectKey, version: &Manifest) {
+        let change = Change {
+            ticket: 0,
+            is_new: false,
+            is_added: true,
+            is_removed: true,
+        };
+        for requests in matches_of(route, version).into_keys() {
+            self.merge(
+                (
+                    route.clone(),
+                    Requests {
+                        is_reattached: true,
+                        ..requests
+                    },
+                ),
+                change,
+            );
+        }
+    }
+
+    /// Records that the hosts which none of the `remaining` routes has are free for other namespaces, with all their paths.
+    pub fn record_released_hosts<'m>(&mut self, remaining: impl Iterator<Item = (ObjectKey, &'m Manifest)>) {
+        let removed = self.0.iter().filter(|(_, change)| change.is_removed);
+        let mut released: Vec<_> = removed
+            .map(|((route, one), change)| (route.clone(), one.whole_host(), *change))
+            .collect();
+        if released.is_empty() {
+            return;
+        }
+        let kept = remaining.flat_map(|(route, version)| matches_of(&route, version).into_keys());
+        let kept: BTreeSet<_> = kept.map(|one| (one.parent, one.host)).collect();
+        released.retain(|(_, one, _)| !kept.contains(&(one.parent.clone(), one.host.clone())));
+        for (route, requests, change) in released {
+            self.merge(
+                (route, requests),
+                Change {
+                    is_new: false,
+                    is_added: false,
+                    ..change
+                },
+            );
         }
     }
 
@@ -244,6 +302,7 @@ fn matches_of((kind, name): &ObjectKey, route: &Manifest) -> BTreeMap<Requests, 
                     is_ranked_by_length: *kind == Kind::HttpRoute && !is_expression && !text.contains('%'),
                     parent: Some((parent_kind, referenced_name(parent, &name.namespace))),
                     listener: parent["sectionName"].as_str().map(str::to_owned),
+                    is_reattached: false,
                     digest: digest(&(one, parent)),
                 };
                 all.entry(requests).or_insert(handling);
@@ -256,7 +315,15 @@ fn matches_of((kind, name): &ObjectKey, route: &Manifest) -> BTreeMap<Requests, 
 /// An annotation of another Ingress can make every path of a host an expression, so all paths are read as such.
 fn matches_of_ingress(ingress: &Value) -> BTreeMap<Requests, u64> {
     let (spec, annotations) = (&ingress["spec"], Vec::from_iter(route_annotations(ingress)));
-    let has_aliases = annotations.iter().any(|(key, _)| key.contains("alias"));
+    let has = |word: &str| annotations.iter().any(|(key, _)| key.contains(word));
+    let aliases = annotations.iter().filter(|(key, _)| key.contains("alias"));
+    let aliases = aliases.flat_map(|(_, list)| list.as_str().unwrap_or_default().split([',', ' ']));
+    let aliases: Vec<_> = aliases
+        .filter(|one| !one.is_empty())
+        .map(|one| Hostname::parse(one).unwrap_or_default())
+        .collect();
+    // The Ingresses of other namespaces inherit these settings.
+    let protects_hosts = has("auth-tls") || has("server-snippet");
     let paths = array_items(&spec["rules"]).flat_map(|rule| {
         let paths = array_items(&rule["http"]["paths"]);
         paths.map(|one| (&rule["host"], &one["path"], &one["pathType"], &one["backend"]))
@@ -264,26 +331,26 @@ fn matches_of_ingress(ingress: &Value) -> BTreeMap<Requests, u64> {
     let default = spec
         .get("defaultBackend")
         .map(|backend| (&Value::Null, &Value::Null, &Value::Null, backend));
-    let described = paths.chain(default).map(|(host, path, path_type, backend)| {
+    let mut all = BTreeMap::new();
+    for (host, path, path_type, backend) in paths.chain(default) {
         let text = path.as_str().unwrap_or("/");
         // Kong marks an expression with `/~`.
         let start = literal_prefix(text.strip_prefix("/~").unwrap_or(text)).0;
-        let requests = Requests {
-            host: if has_aliases {
-                Hostname::Any
-            } else {
-                hostname(host)
-            },
-            is_ranked_by_length: start == text
-                && !annotations.iter().any(|(key, _)| key.contains("priority")),
-            path: start_of_paths(start.trim_end_matches('/')),
-            parent: None,
-            listener: None,
-            digest: digest(&(host, path, path_type, &spec["ingressClassName"])),
-        };
-        (requests, digest(&(&annotations, backend)))
-    });
-    described.collect()
+        for host in aliases.iter().cloned().chain([hostname(host)]) {
+            let requests = Requests {
+                host,
+                path: start_of_paths(start.trim_end_matches('/')),
+                is_ranked_by_length: start == text && !has("priority"),
+                parent: None,
+                listener: None,
+                is_reattached: false,
+                digest: digest(&(path, path_type, &spec["ingressClassName"])),
+            };
+            all.extend(protects_hosts.then(|| (requests.whole_host(), digest(&annotations))));
+            all.entry(requests).or_insert(digest(&(&annotations, backend)));
+        }
+    }
+    all
 }
 
 /// Returns the part of `path` that has only one spelling, apart from letter case.

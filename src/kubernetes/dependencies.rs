@@ -144,6 +144,25 @@ pub fn controlled_objects(
         .collect()
 }
 
+/// Whether the change of an object of `kind` from `old` to `new` can attach or detach routes, other than by a change of a Gateway.
+#[must_use]
+pub fn may_reattach_routes(kind: Kind, old: Option<&Manifest>, new: Option<&Manifest>) -> bool {
+    let part = match kind {
+        Kind::Namespace => "/metadata/labels",
+        Kind::ListenerSet => "/spec",
+        _ => return false,
+    };
+    let [old, new] = [old, new].map(|version| version?.to_value().pointer(part).cloned());
+    old != new
+}
+
+/// Whether the change of a Gateway from `old` to `new` concerns its checks of client certificates.
+#[must_use]
+pub fn changes_client_validation(old: Option<&Manifest>, new: Option<&Manifest>) -> bool {
+    let [old, new] = [old, new].map(|version| version?.to_value().pointer("/spec/tls/frontend").cloned());
+    old.is_some() && old != new
+}
+
 /// Returns the parts of a policy, plugin or Service that control access, or null if it has none.
 fn access_settings(kind: Kind, object: Option<&Manifest>) -> Value {
     let is_plugin = matches!(kind, Kind::KongPlugin | Kind::KongClusterPlugin);
@@ -182,7 +201,7 @@ fn without(fields: &[&str], object: &Value) -> Value {
     rest.into()
 }
 
-/// Returns the objects through which the change of `key` from `old` to `new` can affect the protection of routes in other
+/// Returns the objects through which the change of `key` from `old` to `new` can affect the routes of other
 /// namespaces. A version of `None` does not exist.
 #[must_use]
 pub fn shared_objects(
@@ -193,7 +212,7 @@ pub fn shared_objects(
     let (kind, name) = key;
     let versions = || [old, new].into_iter().flatten().map(Manifest::to_value);
     let is_shared = match kind {
-        Kind::LimitPolicy | Kind::RoutePolicy => {
+        Kind::LimitPolicy | Kind::RoutePolicy | Kind::BackendTlsPolicy => {
             let targets = versions().flat_map(|policy| policy_targets(&policy, name));
             return targets.filter(|(kind, _)| !Kind::ROUTES.contains(kind)).collect();
         }
@@ -205,8 +224,9 @@ pub fn shared_objects(
         // No route is served for a class before the class exists.
         Kind::GatewayClass | Kind::IngressClass => old.is_some(),
         Kind::Service => {
-            let plugins = |version: Option<&Manifest>| plugins_of(&version?.to_value()).map(str::to_owned);
-            plugins(old) != plugins(new)
+            let [old, new] = [old, new].map(|version| version.map(Manifest::to_value).unwrap_or_default());
+            plugins_of(&old) != plugins_of(&new)
+                || !new.is_null() && old["spec"]["ports"] != new["spec"]["ports"]
         }
         _ => false,
     };

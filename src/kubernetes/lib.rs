@@ -53,7 +53,10 @@ pub use backend::endpoints_with;
 pub use changed_requests::{ChangedRequests, Wait};
 pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
-pub use dependencies::{Dependencies, controlled_objects, may_expose_routes, shared_objects};
+pub use dependencies::{
+    Dependencies, changes_client_validation, controlled_objects, may_expose_routes, may_reattach_routes,
+    shared_objects,
+};
 pub use gateway_api::services::gateway_of_service;
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedConfigNames};
 pub use references::references;

@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::Instant;
-use weir_kubernetes::{ChangedRequests, Kind, Manifest, Name, Overtaken, controlled_objects};
+use weir_kubernetes::{
+    ChangedRequests, Kind, Manifest, Name, Overtaken, controlled_objects, may_reattach_routes,
+};
 
 use super::reference_tracker::ObjectKey;
 use super::source::WatchSource;
@@ -79,6 +81,8 @@ pub(super) struct Batch {
     pub(super) requests: ChangedRequests,
     /// The objects of the namespace whose access control the changes alter.
     pub(super) controlled_objects: BTreeSet<ObjectKey>,
+    /// The Namespace and the `ListenerSet`s whose changes can attach or detach routes.
+    pub(super) attaching_objects: BTreeSet<ObjectKey>,
     pub(super) last_ticket: Ticket,
     /// The last request for lists that a change of another namespace's Gateway has made.
     parent_ticket: Ticket,
@@ -115,6 +119,9 @@ impl RouteGate {
             batch.requests.record(key, [old, new], ticket);
         }
         batch.controlled_objects.extend(controlled_objects(key, old, new));
+        batch
+            .attaching_objects
+            .extend(may_reattach_routes(key.0, old, new).then(|| key.clone()));
         batch.extend_shared_objects(change.shared_objects.into_iter().map(|key| (key, ticket)));
         batch.changes.insert(change.key, change.new);
     }
@@ -330,6 +337,7 @@ impl Batch {
         self.extend_shared_objects(later.shared_objects);
         self.requests.extend(later.requests);
         self.controlled_objects.extend(later.controlled_objects);
+        self.attaching_objects.extend(later.attaching_objects);
         self.last_ticket = later.last_ticket;
         self.parent_ticket = self.parent_ticket.max(later.parent_ticket);
         self.overtaken.extend(later.overtaken);

@@ -127,6 +127,7 @@ async fn controller_options(server: &Server) -> Options {
         namespace: client_config.namespace().to_owned(),
         access: client_config,
         watched_namespaces: Vec::new(),
+        has_exclusive_hosts: std::sync::Arc::default(),
         leader: None,
         cache_file: None,
         timing: FAST_TEST_TIMING,

@@ -200,10 +200,12 @@ impl KubernetesWatcher {
             is_file_reloaded: AtomicBool::new(false),
         });
         let initial = controller_options(config, &namespace);
+        let has_exclusive_hosts = Arc::new(AtomicBool::new(initial.has_exclusive_hosts));
         let settings = weir_controller::Options {
             access,
             namespace: namespace.clone(),
             watched_namespaces: kubernetes.namespaces.clone(),
+            has_exclusive_hosts: Arc::clone(&has_exclusive_hosts),
             leader: kubernetes.writes.then(|| LeaderOptions {
                 owner_service: format!("{}-peers", kubernetes.instance),
                 lease_name: kubernetes.instance.clone(),
@@ -221,6 +223,7 @@ impl KubernetesWatcher {
         let referenced = move |objects: &Objects| references(objects, &initial);
         let handle = start_controller(settings, referenced, managed, move |objects| {
             let mut current = controller_options(&controller_state.file_config.load(), &namespace);
+            has_exclusive_hosts.store(current.has_exclusive_hosts, Ordering::Relaxed);
             current.node_config = Some(controller_state.file_config.load_full());
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.

@@ -7,16 +7,11 @@ use serde_json::Value;
 
 use crate::gateway_api::{AllowedNamespaces, Gateway};
 use crate::resources::spec::gateway::Listener as ListenerSpec;
-use crate::resources::{Hostname, Manifest, Name, ObjectKey, Objects, array_items};
+use crate::resources::{Hostname, Manifest, ObjectKey, Objects, array_items};
 use crate::route_model::Route;
 
 /// The fields of a Gateway or `ListenerSet` that affect all of its listeners.
-const COMMON_FIELDS: [&str; 4] = [
-    "/spec/gatewayClassName",
-    "/spec/tls/frontend",
-    "/spec/allowedListeners",
-    "/spec/parentRef",
-];
+const COMMON_FIELDS: [&str; 2] = ["/spec/gatewayClassName", "/spec/parentRef"];
 
 /// The routes to close until the changes of their namespace have applied.
 pub(super) struct ExposedRoutes<'o> {
@@ -48,12 +43,14 @@ impl<'o> ExposedRoutes<'o> {
     ) -> bool {
         let overtaken = self.objects.overtaken.get(&route.name.namespace);
         overtaken.is_some_and(|one| {
-            one.routes.contains(&route.key()) || self.is_new_place(route.name, gateway, port, host)
+            one.routes.contains(&route.key()) || self.is_new_place(route, gateway, port, host)
         })
     }
 
-    /// Whether the listener for `host` and `port` did not serve the namespace of `route` in the same way before.
-    fn is_new_place(&self, route: &Name, gateway: &Gateway<'_>, port: u16, host: &Hostname) -> bool {
+    /// Whether the listener for `host` and `port` did not serve `route` in the same way before.
+    fn is_new_place(&self, route: &Route<'_>, gateway: &Gateway<'_>, port: u16, host: &Hostname) -> bool {
+        let names_listener = route.parents.iter().any(|parent| parent.section_name.is_some());
+        let namespace = &*route.name.namespace;
         let listeners = gateway
             .listeners
             .iter()
@@ -64,20 +61,24 @@ impl<'o> ExposedRoutes<'o> {
         [None, set].into_iter().any(|part| {
             let (kind, name) = gateway.listener_owner(part);
             let key = (kind, name.clone());
-            let Some([previous, current]) = self.parents.get(&(&*route.namespace, &key)) else {
+            let Some([previous, current]) = self.parents.get(&(namespace, &key)) else {
                 return false;
             };
             let is_same_listener = || {
                 let [old, new] = [previous, current].map(|owner| serving_listener(owner, port, host));
                 old.zip(new).is_some_and(|((old, spec), (new, _))| {
                     let allowed = AllowedNamespaces::read(&spec.allowed_routes.namespaces, "Same");
-                    allowed.allows(&route.namespace, name, self.objects)
-                        && is_equal_in(old, new, &["/name", "/protocol", "/allowedRoutes/kinds"])
+                    allowed.allows(namespace, name, self.objects)
+                        && is_equal_in(old, new, &["/protocol", "/allowedRoutes/kinds"])
+                        && (!names_listener || old["name"] == new["name"])
                 })
             };
             previous.is_null()
                 || !is_equal_in(previous, current, &COMMON_FIELDS)
-                || (part == set && !is_same_listener())
+                || match part == set {
+                    true => !is_same_listener(),
+                    false => !is_equal_in(previous, current, &["/spec/allowedListeners"]),
+                }
         })
     }
 }

@@ -594,8 +594,9 @@ impl Problem {
                 Now,
                 "kubernetes-stalled",
                 "changes of Kubernetes routes are waiting for a current list of the policies on {nodes}: the previous routes are \
-                 served, and deleted ones return 503",
-                "check that the API server answers lists of limitpolicies and routepolicies; the node's log shows the errors",
+                 served, and deleted or exposed ones return 503",
+                "check that the API server answers lists of limitpolicies and routepolicies; the node's log names the namespaces \
+                 and shows the errors",
             ),
 
             Self::CertificateRefused => finding!(

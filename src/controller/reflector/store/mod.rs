@@ -10,6 +10,8 @@ mod namespaces;
 mod ordering;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
@@ -87,6 +89,8 @@ pub(crate) struct Store {
     forbidden: BTreeSet<WatchSource>,
     route_gate: RouteGate,
     is_managed: IsManagedFn,
+    /// Whether a namespace can use a host only once its owner has given it up.
+    pub(crate) has_exclusive_hosts: Arc<AtomicBool>,
     /// The objects from the first list of their source that wait in the gate.
     queued_initial_objects: BTreeSet<ObjectKey>,
     reference_tracker: ReferenceTracker,
@@ -108,6 +112,7 @@ impl Store {
             forbidden: BTreeSet::new(),
             route_gate: RouteGate::default(),
             is_managed,
+            has_exclusive_hosts: Arc::default(),
             queued_initial_objects: BTreeSet::new(),
             reference_tracker: ReferenceTracker::default(),
             references_are_stale: true,

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use weir_kubernetes::{
-    ChangedRequests, Dependencies, Kind, Manifest, Overtaken, Wait, controlled_objects, may_expose_routes,
-    shared_objects,
+    ChangedRequests, Dependencies, Kind, Manifest, Name, Overtaken, Wait, changes_client_validation,
+    controlled_objects, may_expose_routes, shared_objects,
 };
 
 use super::Store;
@@ -249,7 +250,7 @@ impl<'s> Relations<'s> {
             .contains(key)
     }
 
-    /// Returns the requests that a batch affects, through routes or through their policies.
+    /// Returns the requests that a batch affects, through routes or through the objects that they use.
     fn requests_of(
         &mut self,
         (namespace, position, batch): (&'s str, Position, &Batch),
@@ -264,6 +265,31 @@ impl<'s> Relations<'s> {
                         requests.record_policy(&route, version);
                     }
                 }
+            }
+            if !batch.attaching_objects.is_empty() {
+                let has_sets = batch
+                    .attaching_objects
+                    .iter()
+                    .any(|(kind, _)| *kind == Kind::ListenerSet);
+                for (route, version) in store.route_versions() {
+                    let own = (Kind::Namespace, Name::new("", &*route.1.namespace));
+                    let dependencies = || store.dependencies_of([(route.clone(), version)]);
+                    if batch.attaching_objects.contains(&own)
+                        || has_sets
+                            && dependencies()
+                                .parents()
+                                .any(|key| batch.attaching_objects.contains(key))
+                    {
+                        requests.record_attachment(&route, version);
+                    }
+                }
+            }
+            if store.has_exclusive_hosts.load(Relaxed) {
+                let is_kept = |(key, version): &(ObjectKey, &Manifest)| match batch.changes.get(key) {
+                    Some(next) => next.as_ref() == Some(version),
+                    None => store.objects.get(key.0, &key.1) == Some(version),
+                };
+                requests.record_released_hosts(store.versions_in(namespace, Kind::ROUTES).filter(is_kept));
             }
             Rc::new(requests)
         }))
@@ -331,6 +357,9 @@ impl<'s> Relations<'s> {
                 let (old, new) = (objects.get(*kind, name), new.as_ref());
                 let mut shared = shared_objects(key, old, new);
                 shared.extend((*kind == Kind::Service && has_grants).then(|| key.clone()));
+                if *kind == Kind::Gateway && changes_client_validation(old, new) {
+                    all.push((key.clone(), Effect::Relaxes));
+                }
                 let effect = match may_expose_routes(*kind, old, new) {
                     true if Kind::ROUTE_PARENTS.contains(kind) => Effect::Moves(old),
                     true => Effect::Relaxes,

@@ -135,6 +135,137 @@ fn ingresses_keep_their_order_only_if_they_compete_for_requests() {
 }
 
 #[test]
+fn a_route_that_cannot_win_on_a_host_does_not_delay_its_protected_route() {
+    let on_hosts = |(kind, name, route): Edit, hosts: &[&str]| {
+        let mut route = route.unwrap().to_value();
+        route["spec"]["hostnames"] = json!(hosts);
+        (kind, name, Some(route.into()))
+    };
+    let site = |backend| {
+        on_hosts(
+            route("shop/site", "infra/web", &[rule("/", backend, true)]),
+            &["a.test"],
+        )
+    };
+    for (hosts, waits) in [(&[][..], false), (&["*.test"], false), (&["a.test"], true)] {
+        let mut cluster = cluster_with([site("shop")]);
+        cluster.apply(on_hosts(admin_route("blog", false), hosts));
+        cluster.apply(site("infra"));
+        finish_lists_except_of_blog(&mut cluster);
+        assert_eq!(
+            is_applied(&cluster, Kind::HttpRoute, &Name::new("shop", "site")),
+            !waits,
+            "{hosts:?}"
+        );
+    }
+}
+
+#[test]
+fn a_change_that_detaches_a_protected_rule_waits_for_its_replacement() {
+    let labeled = |value| {
+        manifest(
+            Kind::Namespace,
+            "",
+            "shop",
+            json!({"metadata": {"labels": {"gateway": value}}}),
+        )
+    };
+    let set = object(
+        Kind::ListenerSet,
+        "shop/set",
+        &json!({"parentRef": {"namespace": "infra", "name": "web"}}),
+    );
+    let on_set = json!({"parentRefs": [{"kind": "ListenerSet", "name": "set"}], "rules": [rule("/admin", "shop", true)]});
+    for (before, after) in [
+        ([labeled("yes"), admin_route("shop", true)], labeled("no")),
+        (
+            [set, object(Kind::HttpRoute, "shop/admin", &on_set)],
+            deletion(Kind::ListenerSet, "shop/set"),
+        ),
+    ] {
+        for (waiting, waits) in [("/admin", true), ("/blog/drafts", false)] {
+            let mut cluster = cluster_with(
+                before
+                    .iter()
+                    .cloned()
+                    .chain([deletion(Kind::HttpRoute, "shop/site")]),
+            );
+            cluster.apply(route("blog/new", "infra/web", &[rule(waiting, "blog", true)]));
+            cluster.apply(after.clone());
+            finish_lists_except_of_blog(&mut cluster);
+            assert_eq!(
+                is_applied(&cluster, after.0, &after.1),
+                !waits,
+                "{after:?} {waiting}"
+            );
+            cluster.settle();
+        }
+    }
+}
+
+#[test]
+fn the_owner_of_an_exclusive_host_gives_it_up_only_after_its_successor_is_protected() {
+    for (has_exclusive_hosts, keeps_host, waits) in
+        [(true, false, true), (true, true, false), (false, false, false)]
+    {
+        let kept = keeps_host.then(|| route("shop/cart", "infra/web", &[rule("/cart", "shop", false)]));
+        let mut cluster = cluster_with(
+            kept.into_iter()
+                .chain([deletion(Kind::HttpRoute, "shop/site"), admin_route("shop", false)]),
+        );
+        cluster.node.store.has_exclusive_hosts = std::sync::Arc::new(has_exclusive_hosts.into());
+        cluster.apply(route("blog/site", "infra/web", &[rule("/blog", "blog", true)]));
+        cluster.apply(deletion(Kind::HttpRoute, "shop/admin"));
+        finish_lists_except_of_blog(&mut cluster);
+        assert_eq!(
+            is_applied(&cluster, Kind::HttpRoute, &Name::new("shop", "admin")),
+            !waits
+        );
+    }
+}
+
+#[test]
+fn a_route_waits_for_the_creation_of_its_service_in_another_namespace() {
+    let mut cluster = cluster_with([deletion(Kind::Service, "blog/app")]);
+    cluster.apply(deletion(Kind::HttpRoute, "blog/site"));
+    cluster.apply(object(
+        Kind::Service,
+        "blog/app",
+        &json!({"ports": [{"port": 80}]}),
+    ));
+    cluster.apply(route("shop/site", "infra/web", &[rule("/", "blog", false)]));
+    finish_lists_except_of_blog(&mut cluster);
+    assert_eq!(served(&cluster, ["/"]), [open("shop")]);
+    cluster.settle();
+    assert_eq!(served(&cluster, ["/"]), [open("blog")]);
+}
+
+#[test]
+fn a_gateway_that_keeps_its_listeners_closes_no_route_of_a_denied_namespace() {
+    for (field, value) in [
+        ("allowedListeners", json!({"namespaces": {"from": "Same"}})),
+        ("tls", json!({"frontend": {"default": {}}})),
+        (
+            "listeners",
+            json!([{"name": "renamed", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}}]),
+        ),
+    ] {
+        let mut cluster = cluster_with([]);
+        let mut spec = gateway("infra/web", "All", &[80]).2.unwrap().to_value()["spec"].take();
+        spec[field] = value;
+        cluster.apply(object(Kind::Gateway, "infra/web", &spec));
+        cluster.deny_lists("blog");
+        finish_lists_except_of_blog(&mut cluster);
+        cluster.node.stall();
+        assert!(
+            is_applied(&cluster, Kind::Gateway, &Name::new("infra", "web")),
+            "{field}"
+        );
+        assert_eq!(served(&cluster, ["/blog"]), [open("blog")], "{field}");
+    }
+}
+
+#[test]
 fn a_deletion_from_a_list_waits_for_the_creations_in_that_list() {
     let mut cluster = Cluster::new(false);
     for edit in [
