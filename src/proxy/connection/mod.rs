@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
+use std::time::Instant;
 
 use http::HeaderMap;
 use weir_node::admission::Slots;
@@ -33,7 +34,7 @@ use crate::state::generation::WorkerConfig;
 use crate::upstream::{PinnedConnection, TunnelStream};
 use io_state::ConnectionIo;
 use listener::WorkerListener;
-use timeouts::{ActivityTracker, EvictableIdleTicks, TimeoutStatus, TimeoutTicks};
+use timeouts::{ActivityTracker, BUSY_IDLE_TIME_MAX, EvictableIdleTicks, TimeoutStatus, TimeoutTicks};
 
 /// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. Load shedding uses
 /// these estimates only to choose which connections to close, and how many. The next memory sample shows how much was actually
@@ -73,6 +74,8 @@ pub(super) struct Connection {
     requests_in_flight: Cell<u32>,
     /// The number of responses started.
     response_count: Cell<u32>,
+    /// The time of the last HTTP/1 response.
+    last_response_at: Cell<Option<Instant>>,
     recent_header_values: OnceCell<Box<RecentValues>>,
     activity: ActivityTracker,
     io_state: Arc<ConnectionIo>,
@@ -115,6 +118,7 @@ impl Connection {
             waker: RefCell::new(None),
             requests_in_flight: Cell::new(0),
             response_count: Cell::new(0),
+            last_response_at: Cell::new(None),
             recent_header_values: OnceCell::new(),
             io_state: Arc::default(),
             tunnel: RefCell::new(None),
@@ -299,6 +303,24 @@ impl Connection {
     pub(super) fn should_index_all_headers(&self) -> bool {
         let response_count = self.response_count.get();
         response_count.is_multiple_of(RESPONSES_PER_FULL_HPACK_INDEXING)
+    }
+
+    /// Records an HTTP/1 response at `now` to a request from `started_at`, and returns whether it should end the connection to
+    /// make room for a waiting client. A busy client keeps its slot, because it would only join those that wait.
+    pub(super) fn yields_slot(&self, started_at: Instant, now: Instant) -> bool {
+        let (slots, previous) = (
+            self.worker.connection_slots(),
+            self.last_response_at.replace(Some(now)),
+        );
+        if previous.is_some_and(|at| started_at <= at + BUSY_IDLE_TIME_MAX) {
+            return false;
+        }
+        let is_wanted = slots.has_waiting_clients();
+        // A new client that is served once while others wait says nothing about the idle ones.
+        if previous.is_some() || !is_wanted {
+            slots.record_http1_response(now);
+        }
+        is_wanted
     }
 
     pub(super) fn count_response(&self) {

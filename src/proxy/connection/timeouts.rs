@@ -13,9 +13,8 @@ use crate::state::connection_slots::Urgency;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
-/// The idle time after which an HTTP/2 connection gets a GOAWAY as soon as a new client waits. A more active client would reconnect
-/// at once.
-const EVICTABLE_HTTP2_IDLE_TIME: Duration = Duration::from_secs(1);
+/// The longest pause of a busy client. It keeps its slot while new clients wait, because it would reconnect at once.
+pub(super) const BUSY_IDLE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The idle time after which an HTTP/1 connection may be closed for an overdue client. That cannot be announced, and loses a request
 /// that is on its way. A more active client gets `Connection: close` with its next response instead.
 const EVICTABLE_HTTP1_IDLE_TIME: Duration = Duration::from_secs(5);
@@ -55,15 +54,15 @@ pub(crate) struct TimeoutTicks {
 /// The idle times after which a connection may be closed for a new client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EvictableIdleTicks {
-    http1: u32,
-    http2: u32,
+    overdue_http1: u32,
+    busy: u32,
 }
 
 impl EvictableIdleTicks {
     /// The values before the first tick, whose length is not known yet.
     pub(crate) const NEVER: Self = Self {
-        http1: u32::MAX,
-        http2: u32::MAX,
+        overdue_http1: u32::MAX,
+        busy: u32::MAX,
     };
 }
 
@@ -79,8 +78,8 @@ impl TimeoutTicks {
             request_head: ticks(config.header_read_timeout),
             idle: ticks(config.keep_alive_timeout.max(config.header_read_timeout)),
             evictable_idle: EvictableIdleTicks {
-                http1: ticks(EVICTABLE_HTTP1_IDLE_TIME),
-                http2: ticks(EVICTABLE_HTTP2_IDLE_TIME),
+                overdue_http1: ticks(EVICTABLE_HTTP1_IDLE_TIME),
+                busy: ticks(BUSY_IDLE_TIME_MAX),
             },
             body: ticks(config.body_timeout),
             body_bytes_min: bytes_at_rate(config.body_rate_min, config.body_timeout),
@@ -212,10 +211,10 @@ impl ActivityTracker {
 
     /// Whether the connection may be closed for a new client, if it has been idle for `ticks`.
     pub(crate) fn is_evictable(&self, ticks: u32, idle_min: EvictableIdleTicks, urgency: Urgency) -> bool {
-        let is_overdue = urgency == Urgency::Overdue;
-        match self.is_http2.get() {
-            true => is_overdue || ticks > idle_min.http2,
-            false => is_overdue && ticks > idle_min.http1,
+        match (self.is_http2.get(), urgency) {
+            (true, _) | (false, Urgency::Unaided) => ticks > idle_min.busy,
+            (false, Urgency::Overdue) => ticks > idle_min.overdue_http1,
+            (false, Urgency::Normal) => false,
         }
     }
 
@@ -334,7 +333,10 @@ mod tests {
 
     const TIMEOUTS: TimeoutTicks = TimeoutTicks {
         request_head: 3,
-        evictable_idle: EvictableIdleTicks { http1: 5, http2: 1 },
+        evictable_idle: EvictableIdleTicks {
+            overdue_http1: 5,
+            busy: 1,
+        },
         idle: 10,
         body: 4,
         body_bytes_min: 100,
@@ -469,16 +471,14 @@ mod tests {
     }
 
     #[test]
-    fn a_close_without_warning_needs_a_long_idle_time_and_an_overdue_client() {
+    fn a_close_without_warning_needs_an_overdue_client_or_a_silent_node() {
         let activity = ActivityTracker::new(0);
+        let cases = [Urgency::Normal, Urgency::Overdue, Urgency::Unaided];
         let shortest =
             |urgency| (0..100).find(|ticks| activity.is_evictable(*ticks, TIMEOUTS.evictable_idle, urgency));
-        assert_eq!([Urgency::Normal, Urgency::Overdue].map(shortest), [None, Some(6)]);
+        assert_eq!(cases.map(shortest), [None, Some(6), Some(2)]);
         activity.set_http2();
-        assert_eq!(
-            [Urgency::Normal, Urgency::Overdue].map(shortest),
-            [Some(2), Some(0)]
-        );
+        assert_eq!(cases.map(shortest), [Some(2); 3]);
     }
 
     #[test]

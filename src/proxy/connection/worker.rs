@@ -98,8 +98,12 @@ impl Worker {
     }
 
     /// Closes as many idle keep-alive connections as new clients need, the longest idle first. Returns whether any are left.
+    #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn evict_idle_connections(&self) -> bool {
-        let (idle_min, urgency) = (self.evictable_idle_ticks.get(), self.connection_slots.urgency());
+        let (idle_min, urgency) = (
+            self.evictable_idle_ticks.get(),
+            self.connection_slots.urgency(std::time::Instant::now()),
+        );
         let with_ticks = |it: Rc<Connection>| Some((it.evictable_idle_ticks(idle_min, urgency)?, it));
         let mut idle: Vec<_> = self.connections().into_iter().filter_map(with_ticks).collect();
         let count = self.connection_slots.take_demand(idle.len());

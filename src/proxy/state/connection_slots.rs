@@ -1,8 +1,9 @@
 //! The node's limit on client connections, and the demand for room when it is reached.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::time::Instant;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -16,6 +17,10 @@ pub(crate) struct ConnectionSlots {
     /// Changes only under the lock of `demand`. Responses read it without that lock.
     waiting_clients: AtomicUsize,
     demand: watch::Sender<Demand>,
+    created_at: Instant,
+    /// The second since `created_at` of the last call of [`Self::record_http1_response`]. It rarely changes, so that workers
+    /// only read its cache line.
+    last_active_second: AtomicU64,
 }
 
 #[derive(Default)]
@@ -37,15 +42,19 @@ pub(crate) enum Urgency {
     Normal,
     /// They have not freed enough.
     Overdue,
+    /// No HTTP/1 response is likely to free one, because the clients that pause have all fallen silent.
+    Unaided,
 }
 
 impl ConnectionSlots {
-    pub(crate) fn new(connections_max: usize) -> Self {
+    pub(crate) fn new(connections_max: usize, now: Instant) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
             batch_size: connections_max.div_ceil(BATCH_DIVISOR),
             waiting_clients: AtomicUsize::new(0),
             demand: watch::Sender::default(),
+            created_at: now,
+            last_active_second: AtomicU64::new(0),
         }
     }
 
@@ -72,9 +81,19 @@ impl ConnectionSlots {
         self.waiting_clients.load(Relaxed) > 0
     }
 
+    /// Records a response to an HTTP/1 client that may pause between its requests.
+    pub(crate) fn record_http1_response(&self, now: Instant) {
+        let second = now.saturating_duration_since(self.created_at).as_secs();
+        if self.last_active_second.load(Relaxed) < second {
+            self.last_active_second.store(second, Relaxed);
+        }
+    }
+
     /// Returns the highest urgency of the waiting clients.
-    pub(crate) fn urgency(&self) -> Urgency {
+    pub(crate) fn urgency(&self, now: Instant) -> Urgency {
+        let second = now.saturating_duration_since(self.created_at).as_secs();
         match self.demand.borrow().overdue_clients {
+            _ if second > self.last_active_second.load(Relaxed) + 1 => Urgency::Unaided,
             0 => Urgency::Normal,
             _ => Urgency::Overdue,
         }
@@ -116,12 +135,27 @@ impl Drop for DemandGuard<'_> {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests need some instant to begin with")]
 mod tests {
     use super::*;
 
     #[test]
+    fn http1_clients_are_silent_after_one_to_two_seconds() {
+        let start = Instant::now();
+        let at = |millis| start + std::time::Duration::from_millis(millis);
+        let slots = ConnectionSlots::new(1, start);
+        for response in [5_000, 7_999] {
+            slots.record_http1_response(at(response));
+            assert_eq!(
+                [1_000, 2_000].map(|pause| slots.urgency(at(response + pause))),
+                [Urgency::Normal, Urgency::Unaided]
+            );
+        }
+    }
+
+    #[test]
     fn workers_together_close_one_batch_and_none_once_the_client_has_a_slot() {
-        let slots = ConnectionSlots::new(1000);
+        let slots = ConnectionSlots::new(1000, Instant::now());
         let waiting = slots.demand_room(Urgency::Normal);
         assert_eq!([4, 0, 50, 50].map(|idle| slots.take_demand(idle)), [4, 0, 6, 0]);
         drop((waiting, slots.demand_room(Urgency::Normal)));

@@ -114,7 +114,8 @@ impl ProxyShared {
             metrics,
             node_id: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
             client_limit: ClientConnectionLimit::new(config.proxy.connections_per_client_max),
-            connection_slots: Arc::new(ConnectionSlots::new(connections_max)),
+            #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
+            connection_slots: Arc::new(ConnectionSlots::new(connections_max, std::time::Instant::now())),
             hasher,
             tracer: None,
             jwks_signals: Arc::default(),

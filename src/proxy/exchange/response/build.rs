@@ -134,8 +134,8 @@ impl ClientResponse {
         let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         let worker = context.connection.worker();
         // The next step of an NTLM handshake needs the same connection.
-        let frees_slot =
-            worker.connection_slots().has_waiting_clients() && !requests_connection_auth(response.headers());
+        let frees_slot = context.connection.yields_slot(context.started_at, self.ready_at)
+            && !requests_connection_auth(response.headers());
         if is_last || (!is_upgrade && (frees_slot || worker.is_discouraging_reuse())) {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);

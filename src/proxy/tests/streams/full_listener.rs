@@ -103,9 +103,7 @@ async fn responses_announce_a_close_only_while_a_client_waits() {
         let gateway = start_gateway_with_workers(workers, &upstream, "  connections_max: 1\n", "");
         with_timeout(async {
             let mut regular = gateway.connect().await;
-            regular.send(GET).await;
-            assert_eq!(regular.read_message().await.header("connection"), None);
-            // A request that has begun is safe from a close without warning, however slow the test is.
+            eventually("the node is full", async || gateway.metrics().accepted == 1).await;
             regular
                 .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n")
                 .await;
@@ -119,6 +117,39 @@ async fn responses_announce_a_close_only_while_a_client_waits() {
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn only_a_client_that_has_paused_yields_its_slot() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let gateway = start_gateway(&upstream, "  connections_max: 1\n  header_read_timeout: 1m\n", "");
+    let (start, rest) = GET.split_at(10);
+    with_timeout(async {
+        let mut regular = gateway.connect().await;
+        // Each pipelined request begins as soon as the previous one is answered, however slow the test is.
+        let upload = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n";
+        regular.send(&format!("{GET}{upload}")).await;
+        assert_eq!(regular.read_message().await.header("connection"), None);
+        let mut new = connect_waiting_client(&gateway).await;
+        regular.send(&format!("x{GET}{start}")).await;
+        for _ in 0..2 {
+            assert_eq!(regular.read_message().await.header("connection"), None);
+        }
+        // One demand is made each second.
+        let waits = || gateway.shared.metrics().connection_limit_waits();
+        let earlier_waits = waits();
+        eventually("the regular client has paused", async || {
+            waits() >= earlier_waits + 2
+        })
+        .await;
+        regular.send(rest).await;
+        assert_eq!(
+            regular.read_message().await.header("connection").as_deref(),
+            Some("close")
+        );
+        expect_ok_responses(&mut new).await;
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -136,39 +167,14 @@ async fn an_ntlm_handshake_keeps_its_connection_while_a_client_waits() {
     with_timeout(async {
         let mut client = gateway.connect().await;
         let _new = connect_waiting_client(&gateway).await;
-        for expected in [(401, None), (200, Some("close"))] {
+        for expected in [401, 200] {
             client.send(GET).await;
             let response = client.read_message().await;
             assert_eq!(
                 (response.status(), response.header("connection").as_deref()),
-                expected
+                (expected, None)
             );
         }
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn an_http2_client_that_is_never_idle_for_long_makes_room_and_loses_no_request() {
-    let upstream = MockUpstream::spawn_echo().await;
-    let gateway = start_gateway(&upstream, "  connections_max: 1\n", "");
-    with_timeout(async {
-        let mut busy = connect_raw_http2_client(&gateway, 65_535).await;
-        let mut new = connect_waiting_client(&gateway).await;
-        let (mut stream, mut is_warned) = (1, false);
-        while !is_warned {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            busy.write(&request_headers_frame("GET", stream, "/")).await;
-            loop {
-                match busy.read_frame().await.expect("a response").kind {
-                    HEADERS => break,
-                    kind => is_warned |= kind == GOAWAY,
-                }
-            }
-            stream += 2;
-        }
-        drop(busy);
-        expect_ok_responses(&mut new).await;
     })
     .await;
 }
