@@ -5,7 +5,7 @@
 //!
 //! A preflight names the headers of its request, but not their values, so the request can reach one of several routes. A route
 //! that approves it answers, and the answer is not cached if another one is stricter. A write that then reaches a route which
-//! does not allow it is rejected.
+//! does not allow it is rejected, unless that route leaves CORS to its upstream.
 
 use std::collections::HashSet;
 
@@ -56,16 +56,47 @@ impl<'c> Preflight<'_, 'c> {
         if self.context.is_forward_auth || self.route_without_headers(method).is_some_and(lists_options) {
             return None;
         }
-        let by_headers = self.route_by_headers(announced, &self.requested_headers(), None);
+        let requested = self.requested_headers();
+        let by_headers = self.route_by_headers(announced, &requested, None);
+        let by_headers = by_headers.filter(|route| {
+            !self.is_left_to_upstream(announced)
+                || self.answers_before_upstream(*route, announced, &requested)
+        });
         let mut routes = by_headers
             .into_iter()
             .chain(self.route_without_headers(announced));
-        routes.find(|route| {
-            self.config(*route)
-                .terms
-                .cors
-                .as_ref()
-                .is_some_and(|cors| !cors.preflight_continue)
+        routes.find(|route| self.answers_preflights(*route))
+    }
+
+    fn answers_preflights(&self, route: MatchedRoute<'_>) -> bool {
+        let cors = self.config(route).terms.cors.as_ref();
+        cors.is_some_and(|cors| !cors.preflight_continue)
+    }
+
+    /// Whether a preflight for `method` is forwarded, unless its headers select a route. The upstream may have its own CORS rules.
+    fn is_left_to_upstream(&self, method: &Method) -> bool {
+        let answers = |method| Some(self.answers_preflights(self.route_without_headers(method)?));
+        answers(&Method::OPTIONS) == Some(false) && answers(method) != Some(true)
+    }
+
+    /// Whether `route`, which the headers `names` can select, takes a preflight from the upstream. It must approve it. If other
+    /// values lead to the upstream, it must also list the origin, and match on a header that is there to select it.
+    fn answers_before_upstream(
+        &self,
+        route: MatchedRoute<'_>,
+        method: &Method,
+        names: &HashSet<HeaderName>,
+    ) -> bool {
+        let approving = self
+            .cors(route)
+            .filter(|cors| cors.approves(method, self.request.headers));
+        approving.is_some_and(|cors| {
+            let mut candidates = self.routes_by_headers(method, names, None).into_iter();
+            candidates.any(|it| {
+                it.matched().route == route.route
+                    && (!it.depends_on_value(|name| names.contains(name))
+                        || cors.lists_origins() && it.depends_on_value(|name| is_selector(name, names)))
+            })
         })
     }
 
@@ -87,9 +118,12 @@ impl<'c> Preflight<'_, 'c> {
             refusing_route(method, cors).is_none()
         });
         let allowed = header_names(headers.get(ACCESS_CONTROL_ALLOW_HEADERS));
-        let mut methods = COMMON_METHODS
-            .into_iter()
-            .chain(cors.methods().iter().chain(announced).cloned());
+        let others = cors
+            .methods()
+            .iter()
+            .chain(announced)
+            .filter(|it| !COMMON_METHODS.contains(it));
+        let mut methods = COMMON_METHODS.into_iter().chain(others.cloned());
         // POST needs no listing, so a cached answer would let it through with these headers, such as `Content-Type`.
         if headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
             && (refusing_route(&Method::POST, cors)
@@ -107,7 +141,11 @@ impl<'c> Preflight<'_, 'c> {
     pub(super) fn was_approved_for_other_route(&self, matched: MatchedRoute<'_>) -> bool {
         let (method, headers) = (self.request.method, self.request.headers);
         let allows = |cors: Option<&Cors>| cors.is_some_and(|it| it.allows_request(method, headers));
-        if self.context.is_forward_auth || allows(self.cors(matched)) {
+        let has_cors = self.cors(matched).is_some();
+        if self.context.is_forward_auth
+            || allows(self.cors(matched))
+            || !has_cors && self.is_left_to_upstream(method)
+        {
             return false;
         }
         let options = self.route_without_headers(&Method::OPTIONS);
@@ -118,7 +156,7 @@ impl<'c> Preflight<'_, 'c> {
         let by_headers = self.routes_by_headers(method, &headers.keys().cloned().collect(), None);
         let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
         // A route without CORS settings may be selected by a header that no script has set.
-        if !routes.is_empty() && self.cors(matched).is_some() {
+        if !routes.is_empty() && has_cors {
             let request = &MatchInput {
                 headers: &HeaderMap::new(),
                 ..*self.request
@@ -172,10 +210,9 @@ impl<'c> Preflight<'_, 'c> {
         let first = by_headers.first()?.matched();
         let settings = |route: MatchedRoute<'_>| self.cors(route).or(fallback);
         // Other values lead to the route without such conditions. A header that is there to select a route outweighs that
-        // route's `*`. Scripts send the two common headers for other reasons.
-        let is_selector =
-            |name: &HeaderName| names.contains(name) && name != CONTENT_TYPE && name != AUTHORIZATION;
-        let has_selector = by_headers.iter().any(|it| it.depends_on_value(is_selector));
+        // route's `*` for writes. A read does no harm, because the response of the other route is not readable.
+        let has_selector = ![Method::GET, Method::HEAD].contains(method)
+            && (by_headers.iter()).any(|it| it.depends_on_value(|name| is_selector(name, names)));
         let rest = self.route_without_headers(method).filter(|route| {
             by_headers
                 .iter()
@@ -245,6 +282,11 @@ impl<'c> Preflight<'_, 'c> {
     fn cors(&self, matched: MatchedRoute<'_>) -> Option<&'c Cors> {
         self.context.shared().routes[matched.route].cors()
     }
+}
+
+/// Whether `name` is among `names`, and is there to select a route. Scripts send the two common headers for other reasons.
+fn is_selector(name: &HeaderName, names: &HashSet<HeaderName>) -> bool {
+    names.contains(name) && name != CONTENT_TYPE && name != AUTHORIZATION
 }
 
 fn header_names(list: Option<&HeaderValue>) -> HashSet<HeaderName> {

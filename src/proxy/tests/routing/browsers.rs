@@ -130,6 +130,7 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
         "headers: {content-type: application/grpc-web},",
         "own",
     );
+    let any_method = route("v2", "headers: {x-v: '2'},", "own");
     let listed = open.replace("max_age", "headers: [x-a, x-v], max_age");
     // The last column is the lifetime of an approval.
     for (routes, origin, method, headers, expected) in [
@@ -163,6 +164,8 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
             Some("0"),
         ),
         (&[&by_presence, &own], "own", "PUT", "x-v", None),
+        (&[&any_method, &open], "other", "GET", "x-v", Some("0")),
+        (&[&any_method, &open], "other", "PUT", "x-v", None),
         (&[&by_type, &open], "other", "PUT", "content-type", Some("0")),
     ] {
         let routes: String = routes.iter().map(|route| route.as_str()).collect();
@@ -236,6 +239,39 @@ async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_wr
             format!("{request} HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n{headers}\r\n\r\n");
         let response = with_timeout(gateway.send_request(&request)).await;
         assert_eq!(response.status(), status, "{request}");
+    }
+}
+
+#[tokio::test]
+async fn an_upstream_keeps_its_own_cors_beside_a_route_that_matches_on_a_header() {
+    let upstream = MockUpstream::spawn_echo().await;
+    let listed = "{origins: 'http://own', max_age: 9s}";
+    for (condition, cors, origin, is_forwarded) in [
+        ("x-v: '2'", listed, "own", false),
+        ("x-v: '2'", listed, "partner", true),
+        ("x-v: '2'", "{max_age: 9s}", "own", true),
+        ("x-v: {present: true}", "{max_age: 9s}", "own", false),
+        ("content-type: application/grpc-web", listed, "own", true),
+    ] {
+        let yaml = format!(
+            "routes: [{{name: new, upstream: up, headers: {{{condition}}}, cors: {cors}}}, {{name: rest, upstream: up}}]"
+        );
+        let gateway = Gateway::start(upstream.address, &yaml);
+        let send = async |method: &str, headers: &str| {
+            let request =
+                format!("{method} / HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n{headers}\r\n\r\n");
+            with_timeout(gateway.send_request(&request)).await
+        };
+        let announcement =
+            "Access-Control-Request-Method: PUT\r\nAccess-Control-Request-Headers: content-type,x-v";
+        let answer = send("OPTIONS", announcement).await;
+        assert_eq!(
+            answer.header("x-weir-upstream-latency").is_some(),
+            is_forwarded,
+            "{yaml} {origin}"
+        );
+        let write = send("PUT", "Content-Type: application/json\r\nX-V: 1").await;
+        assert_eq!(write.status(), 200, "{yaml} {origin}");
     }
 }
 
