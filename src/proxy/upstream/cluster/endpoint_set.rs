@@ -154,7 +154,8 @@ impl EndpointSet {
 
     /// Returns a host name that has lost its addresses.
     pub(crate) fn lost_name(&self) -> Option<&str> {
-        self.resolutions.iter().find_map(|it| it.dns.answers.lost_name())
+        let lost = self.resolutions.iter().find_map(|it| it.dns.answers.lost_name());
+        lost.filter(|_| self.members.is_empty())
     }
 
     /// Returns the endpoint of `server`, if it has one in this set.

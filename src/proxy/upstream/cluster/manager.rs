@@ -92,7 +92,7 @@ impl Upstreams {
         &self.states
     }
 
-    /// Returns the name and the failure reason of each upstream that has lost a host name, or whose latest requests have all
+    /// Returns the name and the failure reason of each upstream that has lost its last host name, or whose latest requests have all
     /// failed.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn failing(&self) -> impl Iterator<Item = (String, String)> {

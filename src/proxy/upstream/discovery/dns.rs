@@ -39,8 +39,11 @@ pub(crate) async fn resolve_loop(
     let mut rng = SmallRng::from_os_rng();
     let target = &state.config.targets[index];
     let mut dns = state.dns_state(index);
+    // A reload starts this loop again, and may be meant for a name that has just been created.
+    let mut is_urgent = dns.answers.endpoint_addresses.as_ref().is_none_or(Vec::is_empty);
     loop {
-        if let Some(due_at) = dns.schedule.next_lookup_at(&config) {
+        let may_wait = !std::mem::take(&mut is_urgent);
+        if let Some(due_at) = dns.schedule.next_lookup_at(&config).filter(|_| may_wait) {
             tokio::time::sleep_until(due_at.into()).await;
         }
         let resolver = servers.borrow_mut().resolver().with_proof_of_absence();

@@ -30,8 +30,8 @@ pub(super) enum Outcome {
     Answer(Duration),
     /// An answer, with its TTL, that lacks an address family or an SRV target.
     Partial(Duration),
-    /// A name that still has addresses was reported not to exist.
-    Unconfirmed,
+    /// A name that has had addresses was reported not to exist. It may soon return.
+    Missing,
     Failure,
 }
 
@@ -94,7 +94,7 @@ impl DnsAnswers {
                 self.endpoint_addresses = Some(address::from_srv(&targets, is_routable));
                 self.srv_targets = Some(targets);
                 match self.misses_by_name.values().any(|misses| *misses < MISSES_MAX) {
-                    true => Outcome::Unconfirmed,
+                    true => Outcome::Missing,
                     false => answer(found.ttl),
                 }
             }
@@ -109,19 +109,22 @@ impl DnsAnswers {
     }
 
     fn record_failure(&mut self, name: &str, error: &ResolveError) -> Outcome {
-        let known = self.endpoint_addresses.as_mut().filter(|known| !known.is_empty());
+        let was_known = self.lost_name().is_some();
+        let known = self
+            .endpoint_addresses
+            .as_mut()
+            .filter(|known| was_known || !known.is_empty());
         let (Some(known), ResolveError::NoRecords) = (known, error) else {
             return Outcome::Failure;
         };
         let misses = self.misses_by_name.entry(name.to_owned()).or_default();
-        *misses += 1;
-        if *misses < MISSES_MAX {
-            return Outcome::Unconfirmed;
+        *misses = misses.saturating_add(1);
+        if *misses >= MISSES_MAX {
+            known.clear();
+            self.ips.clear();
+            self.srv_targets.iter_mut().for_each(Vec::clear);
         }
-        known.clear();
-        self.ips.clear();
-        self.srv_targets.iter_mut().for_each(Vec::clear);
-        Outcome::Failure
+        Outcome::Missing
     }
 
     /// Counts a miss for each of the `missing` hosts that once had addresses, and removes those with too many from `targets`.
@@ -213,8 +216,8 @@ mod tests {
         for (lookup, outcome, count, lost) in [
             // The third target never had an address.
             (lookup(&[1, 2], &[3]), Outcome::Partial(TTL), 2, None),
-            (lookup(&[1, 2], &[2, 3]), Outcome::Unconfirmed, 2, None),
-            (lookup(&[1, 2], &[2, 3]), Outcome::Unconfirmed, 2, None),
+            (lookup(&[1, 2], &[2, 3]), Outcome::Missing, 2, None),
+            (lookup(&[1, 2], &[2, 3]), Outcome::Missing, 2, None),
             (lookup(&[1, 2], &[2, 3]), Outcome::Partial(TTL), 1, Some("2")),
             (lookup(&[1], &[2, 3]), Outcome::Partial(TTL), 1, Some("2")),
             (lookup(&[1], &[]), Outcome::Answer(TTL), 1, None),

@@ -59,7 +59,7 @@ impl LookupSchedule {
                 if is_first { delay.mul_f64(phase) } else { delay }
             }
             Outcome::Partial(ttl) => backoff.min(ttl.max(dns.ttl_min)),
-            Outcome::Unconfirmed => dns.ttl_min,
+            Outcome::Missing => dns.ttl_min,
             Outcome::Failure => backoff,
         };
         self.last = Some(LastLookup {
@@ -106,7 +106,7 @@ mod tests {
             let pause = delay(Outcome::Failure);
             assert!(pause <= longest && pause >= longest * 3 / 4, "{pause:?}");
         }
-        assert_eq!(delay(Outcome::Unconfirmed), 2 * SECOND);
+        assert_eq!(delay(Outcome::Missing), 2 * SECOND);
         delay(Outcome::Answer(SECOND));
         assert!(delay(Outcome::Failure) <= 2 * SECOND);
         // If one address family fails, the backoff never exceeds the TTL of the other family's answer.
