@@ -9,6 +9,7 @@ use crate::UrlScheme;
 pub struct RequestHost<'h> {
     sent: &'h str,
     lowercase: OnceCell<String>,
+    selector_values: OnceCell<Box<[String]>>,
 }
 
 impl<'h> RequestHost<'h> {
@@ -18,6 +19,7 @@ impl<'h> RequestHost<'h> {
         Self {
             sent,
             lowercase: OnceCell::new(),
+            selector_values: OnceCell::new(),
         }
     }
 
@@ -31,18 +33,20 @@ impl<'h> RequestHost<'h> {
     }
 
     /// Returns the normalized values of the selectors that match this host: its name, and its name and port. Without
-    /// a port, it has the default port of `scheme` (RFC 9110 §4.2.3).
+    /// a port, it has the default port of `scheme` (RFC 9110 §4.2.3), which must be the same in every call.
     #[must_use]
-    pub fn selector_values(&self, scheme: Option<UrlScheme>) -> Vec<String> {
-        let default_port = scheme.map(|scheme| match scheme {
-            UrlScheme::Http => "80",
-            UrlScheme::Https => "443",
-        });
-        let name = self.normalized();
-        let with_port = port(self.sent)
-            .or(default_port)
-            .map(|port| format!("{name}:{port}"));
-        [name.to_owned()].into_iter().chain(with_port).collect()
+    pub fn selector_values(&self, scheme: Option<UrlScheme>) -> &[String] {
+        self.selector_values.get_or_init(|| {
+            let default_port = scheme.map(|scheme| match scheme {
+                UrlScheme::Http => "80",
+                UrlScheme::Https => "443",
+            });
+            let name = self.normalized();
+            let with_port = port(self.sent)
+                .or(default_port)
+                .map(|port| format!("{name}:{port}"));
+            [name.to_owned()].into_iter().chain(with_port).collect()
+        })
     }
 }
 

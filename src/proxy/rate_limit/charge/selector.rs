@@ -1,6 +1,5 @@
 //! Matches a request against the clients that a rule includes, exempts or denies.
 
-use std::cell::LazyCell;
 use std::sync::Arc;
 
 use http::HeaderName;
@@ -178,11 +177,15 @@ impl SelectorSet {
 
     /// Returns whether a header selector matches. The value may be a secret, so it is compared in constant time.
     fn matches_header(&self, subject: &RequestAttrs<'_>) -> bool {
-        let hosts = LazyCell::new(|| subject.host.selector_values(Some(subject.scheme)));
         self.headers.iter().any(|(name, wanted)| {
             let is_wanted = |value: &[u8]| bool::from(value.ct_eq(wanted.as_bytes()));
             match name == HOST {
-                true => hosts.iter().map(String::as_bytes).any(is_wanted),
+                true => subject
+                    .host
+                    .selector_values(Some(subject.scheme))
+                    .iter()
+                    .map(String::as_bytes)
+                    .any(is_wanted),
                 false => header_values(subject.headers, name).any(is_wanted),
             }
         })
