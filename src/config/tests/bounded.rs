@@ -56,6 +56,12 @@ fn a_bounded_cluster_that_can_start_without_all_its_nodes_gets_a_warning() {
         ("bounded", three, "min_roster: 2", true),
         ("bounded", three, "min_roster: 3", false),
         ("bounded", three, "min_roster: all", false),
+        (
+            "bounded",
+            &format!("gossip: '0.0.0.0:7946', insecure_gossip: true, {three}"),
+            "min_roster: 3",
+            false,
+        ),
         ("gossip", three, "", false),
         ("bounded", "", "", false),
         (

@@ -29,8 +29,19 @@ impl Config {
     fn partial_start_problem(&self, members: usize) -> Option<String> {
         const EFFECT: &str = "nodes that restart while another is cut off can exceed the limit";
         let needed = self.bounded.min_roster as usize;
-        let others = self.cluster.seeds.iter().filter(|seed| !self.is_own_seed(seed));
-        let may_be_larger = !self.cluster.dns.is_empty() || members.max(others.count() + 1) > needed;
+        let (own, seeds) = (
+            self.cluster.advertise.unwrap_or(self.cluster.gossip),
+            &self.cluster.seeds,
+        );
+        // Behind a wildcard address, this node can have any IP address.
+        let may_be_own = |seed: &String| {
+            let has_own_port = seed
+                .parse::<SocketAddr>()
+                .is_ok_and(|seed| seed.port() == own.port());
+            self.is_own_seed(seed) || own.ip().is_unspecified() && has_own_port
+        };
+        let listed = seeds.len() + usize::from(!seeds.iter().any(may_be_own));
+        let may_be_larger = !self.cluster.dns.is_empty() || members.max(listed) > needed;
         if self.bounded.requires_all_nodes() || !may_be_larger {
             None
         } else if self.bounded.min_roster_by_dns {
