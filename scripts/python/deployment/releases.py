@@ -95,8 +95,10 @@ def _check_min_roster(report: Report) -> None:
     def setting(**values: object) -> tuple[list[str], object]:
         """The values of the variable, and the value in the file."""
         objects = chart(CHART, {"syncMode": "bounded", **values})
-        variables = [one["value"] for one in container(gateways(objects))["env"] if one["name"] == "WEIR_MIN_ROSTER"]
         [file] = of_kind(objects, "ConfigMap")
+        entries = [one for one in container(gateways(objects))["env"] if one["name"] == "WEIR_MIN_ROSTER"]
+        found = [one.get("value") or data(file).get(one["valueFrom"]["configMapKeyRef"]["key"]) for one in entries]
+        variables = [value for value in found if value]
         config = yaml.safe_load(data(file)["weir.yaml"])
         return variables, config["bounded"].get("min_roster")
 
@@ -105,6 +107,8 @@ def _check_min_roster(report: Report) -> None:
     extra = [{"name": "WEIR_MIN_ROSTER", "value": "3"}]
     report.equal("so does a variable", setting(extraEnv=extra), (["3"], None))
     report.equal("a single pod resumes its window after a restart", setting(replicas=1), ([], None))
+    templates = [gateways(chart(CHART, {"syncMode": "bounded", "replicas": count}))["spec"]["template"] for count in (1, 3)]
+    report.equal("scaling to one pod does not restart it", *templates)
 
 
 def _check_secret(report: Report) -> None:

@@ -165,12 +165,10 @@ bounded mode replaces the Deployment with a StatefulSet. Doing this in one step 
   valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: identity-secret}}
 - name: WEIR_ADMIN_TOKEN
   valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
-{{- /* A single pod would deny requests until the next window after each restart, and has no peer to wait for. */}}
-{{- $isSingle := and (eq (include "weir.kind" .) "StatefulSet") (not .Values.autoscaling.enabled) (eq (int .Values.replicas) 1) }}
-{{- if not (or $isSingle (.Values.config.bounded).min_roster (contains "WEIR_MIN_ROSTER" (toJson .Values.extraEnv))) }}
-# Not in the configuration file, which older images and running pods would reject.
+{{- if not (or (.Values.config.bounded).min_roster (contains "WEIR_MIN_ROSTER" (toJson .Values.extraEnv))) }}
+# Not in the configuration file, which older images would reject. The value depends on `replicas`, which must not restart the pods.
 - name: WEIR_MIN_ROSTER
-  value: all
+  valueFrom: {configMapKeyRef: {name: {{ include "weir.fullname" . }}, key: WEIR_MIN_ROSTER, optional: true}}
 {{- end }}
 {{- if .Values.ratelimit.enabled }}
 - name: WEIR_RATELIMIT_LISTEN
