@@ -177,8 +177,10 @@ impl ResponseCostMeter {
             // Only a price depends on how the total divides into input and output.
             let is_total_final = observed.has_final_total(ending == ExchangeEnd::Complete);
             let estimate = estimate.filter(|_| !is_total_final || token_cost.is_some_and(|it| it.is_money()));
-            // An estimated cost is never less than the hits that were counted provisionally.
-            charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
+            // Without a total, an estimated cost is never less than the hits that were counted provisionally.
+            charge.hits = estimate
+                .filter(|_| !is_total_final)
+                .map_or(cost, |_| cost.max(charge.hits));
             if let Some(usage) = token_cost.filter(|_| estimate.is_some()) {
                 let reported = observed.tokens_by_model(observed.tokens_so_far().unwrap_or_default());
                 reservation.cap_at_burst(usage.hits_and_unpriced_model(&reported).0);

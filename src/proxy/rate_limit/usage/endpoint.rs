@@ -127,7 +127,7 @@ const ENDPOINTS: [(Method, &[&str], Endpoint); 9] = [
 const FREE_ACTIONS: [&str; 3] = ["count-tokens", "countTokens", "computeTokens"];
 
 /// The path segments of the endpoints that generate no tokens, at OpenAI, Alibaba Cloud, Jina and Pinecone.
-const INPUT_ONLY_SEGMENTS: [&str; 4] = ["embeddings", "embed", "rerank", "classify"];
+const INPUT_ONLY_SEGMENTS: [&str; 5] = ["embeddings", "embed", "rerank", "reranking", "classify"];
 
 /// A request path, decoded as the most lenient server would read it.
 pub(crate) struct ApiPath {

@@ -158,7 +158,7 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
 async fn a_total_without_its_parts_is_an_exact_count_of_tokens_but_an_unreadable_price() {
     let (upstream, _) = llm_upstream().await;
     let rules = "rules:\n- {name: tokens, windows: 9000/year, hits: {usage: tokens, all: 500}}\n\
-                 - {name: money, windows: 9000/year, hits: {usage: cost, all: 5, prices: {m: {input: 2, output: 10}}}}\n";
+                 - {name: money, windows: 9000/year, hits: {usage: cost, all: 5000, prices: {m: {input: 2, output: 10}}}}\n";
     let (gateway, lines) = start_with_access_log(upstream.address, rules);
     let line = request_and_read_log(&gateway, &lines, "/total", "}}").await;
     assert_eq!(line["cost"], json!({"tokens": 150, "money": 100 * 2 + 50 * 10}));
