@@ -7,7 +7,7 @@
 name: weir
 
 x-weir: &weir
-  image: weir:0.8.0
+  image: weir:0.9.0
   # The image is built locally. Without this, Compose would first look for it on Docker Hub.
   pull_policy: never
   read_only: true
@@ -39,7 +39,7 @@ services:
     <<: *weir
     ports: ["127.0.0.1:8020:8000"]
   echo:
-    image: weir:0.8.0
+    image: weir:0.9.0
     pull_policy: never
     read_only: true
     cap_drop: [ALL]

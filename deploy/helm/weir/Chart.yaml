@@ -2,8 +2,8 @@ apiVersion: v2
 name: weir
 description: An API gateway that enforces one rate limit across all pods without Redis
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
 kubeVersion: ">=1.29.0-0"
 home: https://github.com/weir-gateway/weir
 sources: [https://github.com/weir-gateway/weir]

@@ -29,7 +29,7 @@ REPLICAS = 3
 LIMIT, WINDOWS = 5, "5/day"
 # Calls that are more than all gateways may admit if each counts alone.
 CALLS = (LIMIT + 1) * REPLICAS
-IMAGE = "weir:0.8.0"
+IMAGE = "weir:0.9.0"
 NETWORK = "weir"
 START_SECONDS = 60.0
 # Long enough for all calls to fit into one window.

@@ -5,4 +5,4 @@ kind: Component
 images:
   - name: weir
     newName: weir
-    newTag: 0.8.0
+    newTag: 0.9.0
