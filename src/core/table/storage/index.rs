@@ -4,8 +4,8 @@
 //! cache line each. Entries never move and leave no tombstones, so a lookup reads at most two lines and a removal stores a
 //! zero.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Release, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use super::slab::{Slab, Zeroable};
 
@@ -51,10 +51,7 @@ struct Bucket {
 #[expect(unsafe_code, reason = "zero is an empty bucket")]
 unsafe impl Zeroable for Bucket {}
 
-static EMPTY_BUCKET: Bucket = Bucket {
-    entries: [const { AtomicU64::new(0) }; ENTRIES_PER_BUCKET],
-};
-/// Assumes the smallest page size. Larger pages only make `RowIndex::written_pages` more detailed than necessary.
+/// Assumes the smallest page size.
 const BUCKETS_PER_PAGE: usize = 4096 / size_of::<Bucket>();
 /// 16 MiB, the whole index of a default table. A much larger table may never fill, and may not fit in memory.
 const PREMAPPED_PAGES_MAX: usize = 4096;
@@ -75,9 +72,6 @@ pub(crate) struct EntryPosition {
 
 pub(crate) struct RowIndex {
     buckets: Slab<Bucket>,
-    /// Which pages of `buckets` may be read. Reading an unwritten page would map the kernel's shared page of zeros. The first
-    /// write would then fault again, and interrupt every core that runs this process.
-    written_pages: Box<[AtomicBool]>,
 }
 
 impl RowIndex {
@@ -91,9 +85,6 @@ impl RowIndex {
             .next_power_of_two();
         Self {
             buckets: Slab::new(buckets),
-            written_pages: (0..buckets.div_ceil(BUCKETS_PER_PAGE))
-                .map(|_| AtomicBool::new(false))
-                .collect(),
         }
     }
 
@@ -142,7 +133,7 @@ impl RowIndex {
     #[inline]
     pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         pair.bucket_indices.into_iter().flat_map(move |bucket| {
-            let entries = self.bucket_to_read(bucket).entries.iter().enumerate();
+            let entries = self.buckets[bucket].entries.iter().enumerate();
             entries.map(move |(way, entry)| {
                 let position = EntryPosition {
                     bucket_index: bucket,
@@ -158,11 +149,6 @@ impl RowIndex {
         let entry = IndexEntry::new(pair.fingerprint_tag, slot).0 | INSERT_PENDING_FLAG;
         loop {
             let position = self.find_vacant(pair)?;
-            let is_written = &self.written_pages[position.bucket_index / BUCKETS_PER_PAGE];
-            // An unconditional store would take the cache line from all readers.
-            if !is_written.load(SeqCst) {
-                is_written.store(true, SeqCst);
-            }
             // SeqCst: of two threads that insert the same fingerprint, one sees the other; see `rows/mod.rs`.
             let vacancy = self.entry_at(position);
             if vacancy.compare_exchange(0, entry, SeqCst, SeqCst).is_ok() {
@@ -195,7 +181,7 @@ impl RowIndex {
     fn find_vacant(&self, pair: BucketPair) -> Option<EntryPosition> {
         const FIRST_BUCKET_VACANCIES_MIN: usize = 2;
         let mut vacant = pair.bucket_indices.map(|bucket| {
-            let entries = self.bucket_to_read(bucket).entries.iter();
+            let entries = self.buckets[bucket].entries.iter();
             let vacant = entries.enumerate().filter(|(_, e)| e.load(SeqCst) == 0);
             let mut ways = vacant.map(|(way, _)| way);
             let first = ways.next();
@@ -209,16 +195,6 @@ impl RowIndex {
             vacant.swap(0, 1);
         }
         vacant[0].0.or(vacant[1].0)
-    }
-
-    #[inline]
-    fn bucket_to_read(&self, index: usize) -> &Bucket {
-        // SeqCst: the flag is set before the page's first entry, so finding it clear is the same as finding all entries vacant.
-        if self.written_pages[index / BUCKETS_PER_PAGE].load(SeqCst) {
-            &self.buckets[index]
-        } else {
-            &EMPTY_BUCKET
-        }
     }
 
     fn entry_at(&self, position: EntryPosition) -> &AtomicU64 {
@@ -236,23 +212,6 @@ mod tests {
         let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
         let (_, fields) = stat.rsplit_once(") ").unwrap();
         fields.split(' ').nth(7).unwrap().parse().unwrap()
-    }
-
-    #[test]
-    fn only_the_first_write_to_a_page_causes_a_fault() {
-        let (index, rows) = (RowIndex::new(4_000_000), 8_000);
-        let before = page_faults();
-        for slot in 0..rows {
-            // Two rows share each page, so a second fault per page would reach the number of rows.
-            let bucket = u128::from(slot) * BUCKETS_PER_PAGE as u128 / 2;
-            let pair = index.buckets_of((bucket + 500_000) << 32 | bucket);
-            assert_eq!(index.position_of(pair, slot), None);
-            let position = index.insert_pending(pair, slot).unwrap();
-            index.confirm(position, pair, slot);
-            assert_eq!(index.position_of(pair, slot), Some(position));
-        }
-        let faults = page_faults() - before;
-        assert!(faults < rows, "{faults}");
     }
 
     #[test]
