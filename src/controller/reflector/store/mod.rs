@@ -4,10 +4,12 @@
 //! complete list without it, or because the resource type no longer exists.
 //!
 //! - `ordering`: decides which changes wait in the route gate.
-//! - `namespaces`: releases the queues, and relates them to each other.
+//! - `namespaces`: releases the queues.
+//! - `relations`: decides which queues may overtake others.
 
 mod namespaces;
 mod ordering;
+mod relations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,0 +1,276 @@
+//! Decides which namespaces may overtake the waiting changes of others (ADR 95).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::time::Instant;
+use weir_kubernetes::{
+    ChangedRequests, Dependencies, Kind, Manifest, Name, Overtaken, Wait, changes_client_validation,
+    controlled_objects, may_expose_routes, shared_objects,
+};
+
+use super::Store;
+use crate::reflector::reference_tracker::ObjectKey;
+use crate::reflector::route_gate::{Batch, Position, Ticket};
+
+/// What to do with the queues.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// The namespaces whose first batch applies.
+    pub(super) released: BTreeSet<String>,
+    /// The namespaces whose second batch joins the first, because others wait for it while the first waits too.
+    pub(super) joined: BTreeSet<String>,
+    /// The batches that a namespace overtakes if it is released, with the effect.
+    pub(super) overtaken: Vec<(String, (String, Position), Overtaken)>,
+}
+
+/// Compares the batches of different namespaces. It reads the routes of a namespace only when it needs them, and only once.
+pub(super) struct Relations<'s> {
+    store: &'s Store,
+    dependencies: BTreeMap<&'s str, Dependencies>,
+    requests: BTreeMap<(&'s str, Position), Rc<ChangedRequests>>,
+    shared_changes: BTreeMap<&'s str, Rc<SharedChanges<'s>>>,
+    protected_routes: BTreeMap<String, BTreeSet<ObjectKey>>,
+}
+
+/// The changes of a batch that the routes of other namespaces may not be prepared for, by the object that those routes use.
+type SharedChanges<'s> = Vec<(ObjectKey, Effect<'s>)>;
+
+/// What a change can do to the routes that use a shared object.
+#[derive(Clone, Copy)]
+enum Effect<'s> {
+    /// Their requests can fail.
+    Withdraws,
+    /// They can lose their protection.
+    Relaxes,
+    /// They can be served on other listeners than with this previous version of their parent.
+    Moves(Option<&'s Manifest>),
+}
+
+impl<'s> Relations<'s> {
+    pub(super) fn new(store: &'s Store) -> Self {
+        Self {
+            store,
+            dependencies: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            shared_changes: BTreeMap::new(),
+            protected_routes: BTreeMap::new(),
+        }
+    }
+
+    /// Decides on the namespaces whose first batch is `listed`. Those that wait only for each other apply together.
+    pub(super) fn plan(mut self, listed: &BTreeSet<String>, has_stalled: impl Fn(Instant) -> bool) -> Plan {
+        let gate = &self.store.route_gate;
+        let is_ready = |(namespace, position, _): &(&str, _, _)| {
+            *position == Position::Front && listed.contains(*namespace)
+        };
+        let (mut ready, mut waiting): (Vec<_>, Vec<_>) = gate.batches().partition(is_ready);
+        let mut plan = Plan::default();
+        while let Some(earlier @ (other, position, batch)) = waiting.pop() {
+            // A batch cannot apply before the one in front of it.
+            let first = gate
+                .batch(other, Position::Front)
+                .filter(|_| !listed.contains(other));
+            let is_stalled = first.unwrap_or(batch).waiting_since.is_some_and(&has_stalled);
+            ready.retain(|&later @ (namespace, ..)| {
+                if namespace == other {
+                    return true;
+                }
+                let (wait, effect) = self.compare(later, earlier);
+                let is_blocked = wait == Wait::Always || (wait == Wait::UntilStall && !is_stalled);
+                if is_blocked {
+                    waiting.push(later);
+                    plan.joined.extend(
+                        (position == Position::Back && listed.contains(other)).then(|| other.to_owned()),
+                    );
+                } else if effect != Overtaken::default() {
+                    plan.overtaken
+                        .push((namespace.to_owned(), (other.to_owned(), position), effect));
+                }
+                !is_blocked
+            });
+        }
+        plan.released = ready
+            .iter()
+            .map(|(namespace, ..)| (*namespace).to_owned())
+            .collect();
+        plan
+    }
+
+    /// Returns how long the batch `later` waits for the earlier changes in `earlier`, and what to close if it overtakes them.
+    fn compare(
+        &mut self,
+        later: (&'s str, Position, &'s Batch),
+        earlier: (&'s str, Position, &'s Batch),
+    ) -> (Wait, Overtaken) {
+        let ((namespace, _, batch), (other, _, other_batch)) = (later, earlier);
+        let (ticket, mut overtaken) = (batch.last_ticket, Overtaken::default());
+        let mut shared = other_batch.shared_objects.iter();
+        if shared.any(|(key, earliest)| *earliest < ticket && self.depends_on(namespace, key)) {
+            return (Wait::Always, overtaken);
+        }
+        let requests = self.requests_of(earlier);
+        let mut wait = match requests.is_empty() {
+            true => Wait::Never,
+            false => self
+                .requests_of(later)
+                .wait_for(ticket, &requests, |route| self.is_protected(route)),
+        };
+        for (key, effect) in &*self.shared_changes_of(namespace, batch) {
+            if !self.depends_on(other, key) {
+                continue;
+            }
+            let (routes, foreign_wait) = self.outdated_routes((other, &requests), key, ticket);
+            if !matches!(effect, Effect::Withdraws) {
+                wait = wait.max(foreign_wait);
+            }
+            let lacks_policies =
+                matches!(effect, Effect::Moves(_)) && self.store.route_gate.lacks_policies(other_batch);
+            if routes.is_empty() && !lacks_policies {
+                continue;
+            }
+            wait = wait.max(Wait::UntilStall);
+            match effect {
+                Effect::Withdraws => {}
+                Effect::Relaxes => overtaken.routes.extend(routes),
+                Effect::Moves(previous) => drop(overtaken.parents.insert(key.clone(), previous.cloned())),
+            }
+        }
+        (wait, overtaken)
+    }
+
+    fn depends_on(&mut self, namespace: &'s str, key: &ObjectKey) -> bool {
+        let entry = self.dependencies.entry(namespace);
+        entry
+            .or_insert_with(|| self.store.dependencies_of_namespace(namespace))
+            .contains(key)
+    }
+
+    /// Returns the requests that a batch affects, through routes or through the objects that they use.
+    fn requests_of(
+        &mut self,
+        (namespace, position, batch): (&'s str, Position, &Batch),
+    ) -> Rc<ChangedRequests> {
+        let store = self.store;
+        Rc::clone(self.requests.entry((namespace, position)).or_insert_with(|| {
+            let mut requests = batch.requests.clone();
+            if !batch.controlled_objects.is_empty() {
+                for (route, version) in store.versions_in(namespace, Kind::ROUTES) {
+                    let dependencies = store.dependencies_of([(route.clone(), version)]);
+                    if dependencies.is_controlled_by(&route, &batch.controlled_objects) {
+                        requests.record_policy(&route, version);
+                    }
+                }
+            }
+            if !batch.attaching_objects.is_empty() {
+                let has_sets = batch
+                    .attaching_objects
+                    .iter()
+                    .any(|(kind, _)| *kind == Kind::ListenerSet);
+                for (route, version) in store.route_versions() {
+                    let own = (Kind::Namespace, Name::new("", &*route.1.namespace));
+                    let dependencies = || store.dependencies_of([(route.clone(), version)]);
+                    if batch.attaching_objects.contains(&own)
+                        || has_sets
+                            && dependencies()
+                                .parents()
+                                .any(|key| batch.attaching_objects.contains(key))
+                    {
+                        requests.record_attachment(&route, version);
+                    }
+                }
+            }
+            if store.has_exclusive_hosts.load(Relaxed) {
+                let is_kept = |(key, version): &(ObjectKey, &Manifest)| match batch.changes.get(key) {
+                    Some(next) => next.as_ref() == Some(version),
+                    None => store.objects.get(key.0, &key.1) == Some(version),
+                };
+                requests.record_released_hosts(store.versions_in(namespace, Kind::ROUTES).filter(is_kept));
+            }
+            Rc::new(requests)
+        }))
+    }
+
+    /// Whether a version of `route` may have an access control of its own.
+    fn is_protected(&mut self, route: &ObjectKey) -> bool {
+        let (store, namespace) = (self.store, &route.1.namespace);
+        let routes = self.protected_routes.entry(namespace.clone()).or_insert_with(|| {
+            let policies = store.versions_in(namespace, Kind::POLICIES);
+            let controlled = policies.flat_map(|(key, policy)| controlled_objects(&key, None, Some(policy)));
+            let controlled = controlled.collect();
+            let protected = store
+                .versions_in(namespace, Kind::ROUTES)
+                .filter(|(key, version)| {
+                    let dependencies = store.dependencies_of([(key.clone(), *version)]);
+                    dependencies.may_control_access(&store.objects)
+                        || dependencies.is_controlled_by(key, &controlled)
+                });
+            protected.map(|(key, _)| key).collect()
+        });
+        routes.contains(route)
+    }
+
+    /// Finds the routes that use `shared`, and are outdated by the changes of `namespace` before `ticket`. Returns those of that
+    /// namespace, and the wait for the others, which must not be closed for its sake.
+    fn outdated_routes(
+        &mut self,
+        (namespace, requests): (&'s str, &ChangedRequests),
+        shared: &ObjectKey,
+        ticket: Ticket,
+    ) -> (BTreeSet<ObjectKey>, Wait) {
+        let (store, mut own, mut wait) = (self.store, BTreeSet::new(), Wait::Never);
+        let affects_others = requests.adds_protected_match(ticket, |route| self.is_protected(route));
+        let is_affected =
+            |(_, name): &ObjectKey| affects_others || (name.namespace == namespace && !requests.is_empty());
+        for (route, version) in store.route_versions().filter(|(route, _)| is_affected(route)) {
+            if !requests.outdates(ticket, (&route, version), |route| self.is_protected(route)) {
+                continue;
+            }
+            let dependencies = store.dependencies_of([(route.clone(), version)]);
+            if !dependencies.contains(shared) {
+                continue;
+            }
+            if route.1.namespace == namespace {
+                own.insert(route);
+            } else if dependencies
+                .services()
+                .any(|service| self.depends_on(namespace, service))
+            {
+                wait = Wait::Always;
+            } else {
+                wait = wait.max(Wait::UntilStall);
+            }
+        }
+        (own, wait)
+    }
+
+    fn shared_changes_of(&mut self, namespace: &'s str, batch: &Batch) -> Rc<SharedChanges<'s>> {
+        let objects = &self.store.objects;
+        Rc::clone(self.shared_changes.entry(namespace).or_insert_with(|| {
+            let has_grants = objects.iter_in(Kind::ReferenceGrant, namespace).next().is_some();
+            let mut all = Vec::new();
+            for (key @ (kind, name), new) in &batch.changes {
+                let (old, new) = (objects.get(*kind, name), new.as_ref());
+                let mut shared = shared_objects(key, old, new);
+                shared.extend((*kind == Kind::Service && has_grants).then(|| key.clone()));
+                if *kind == Kind::Gateway && changes_client_validation(old, new) {
+                    all.push((key.clone(), Effect::Relaxes));
+                }
+                let effect = match may_expose_routes(*kind, old, new) {
+                    true if Kind::ROUTE_PARENTS.contains(kind) => Effect::Moves(old),
+                    true => Effect::Relaxes,
+                    false
+                        if new.is_none()
+                            || matches!(kind, Kind::Service | Kind::GatewayClass | Kind::IngressClass) =>
+                    {
+                        Effect::Withdraws
+                    }
+                    false => continue,
+                };
+                all.extend(shared.into_iter().map(|key| (key, effect)));
+            }
+            Rc::new(all)
+        }))
+    }
+}
