@@ -78,6 +78,18 @@ impl Requests {
     }
 }
 
+/// The matches of one version of a route.
+#[derive(Debug)]
+pub struct RouteMatches(BTreeMap<Requests, u64>);
+
+impl RouteMatches {
+    /// Reads the `version` of `route`.
+    #[must_use]
+    pub fn read(route: &ObjectKey, version: &Manifest) -> Self {
+        Self(matches_of(route, version))
+    }
+}
+
 /// What has happened to a match.
 #[derive(Clone, Copy, Debug)]
 struct Change {
@@ -115,27 +127,27 @@ impl ChangedRequests {
     }
 
     /// Records that the access control of a `version` of `route` has changed, at an unknown time.
-    pub fn record_policy(&mut self, route: &ObjectKey, version: &Manifest) {
+    pub fn record_policy(&mut self, route: &ObjectKey, version: &RouteMatches) {
         let change = Change {
             ticket: 0,
             is_new: false,
             is_added: false,
             is_removed: false,
         };
-        for requests in matches_of(route, version).into_keys() {
+        for requests in version.0.keys().cloned() {
             self.merge((route.clone(), requests), change);
         }
     }
 
     /// Records that a change of its namespace or `ListenerSet` may attach or detach a `version` of `route`, at an unknown time.
-    pub fn record_attachment(&mut self, route: &ObjectKey, version: &Manifest) {
+    pub fn record_attachment(&mut self, route: &ObjectKey, version: &RouteMatches) {
         let change = Change {
             ticket: 0,
             is_new: false,
             is_added: true,
             is_removed: true,
         };
-        for requests in matches_of(route, version).into_keys() {
+        for requests in version.0.keys().cloned() {
             self.merge(
                 (
                     route.clone(),
@@ -240,15 +252,14 @@ impl ChangedRequests {
         (self.before(ticket)).any(|(route, _, change)| change.is_added && is_protected(route))
     }
 
-    /// Whether the changes before `ticket` withdraw or alter a match of a `version` of `route`, or give some of its requests to
+    /// Whether the changes before `ticket` withdraw or alter a match of one version of `route`, or give some of its requests to
     /// a protected route.
     pub fn outdates(
         &self,
         ticket: u64,
-        (route, version): (&ObjectKey, &Manifest),
+        (route, RouteMatches(own)): (&ObjectKey, &RouteMatches),
         mut is_protected: impl FnMut(&ObjectKey) -> bool,
     ) -> bool {
-        let own = matches_of(route, version);
         self.before(ticket).any(|(changed_route, changed, change)| {
             let takes = |one: &Requests| one.overlaps(changed) && !one.precedes(changed);
             match changed_route == route && own.contains_key(changed) {

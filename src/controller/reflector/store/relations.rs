@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 use weir_kubernetes::{
-    ChangedRequests, Dependencies, Kind, Manifest, Name, Overtaken, Wait, changes_client_validation,
-    controlled_objects, may_expose_routes, shared_objects,
+    ChangedRequests, Dependencies, Kind, Manifest, Name, Overtaken, RouteMatches, Wait,
+    changes_client_validation, controlled_objects, may_expose_routes, shared_objects,
 };
 
 use super::Store;
@@ -32,6 +32,15 @@ pub(super) struct Relations<'s> {
     requests: BTreeMap<(&'s str, Position), Rc<ChangedRequests>>,
     shared_changes: BTreeMap<&'s str, Rc<SharedChanges<'s>>>,
     protected_routes: BTreeMap<String, BTreeSet<ObjectKey>>,
+    /// The routes of one namespace, or of all.
+    routes: BTreeMap<Option<&'s str>, Rc<[RouteVersion]>>,
+}
+
+/// A stored or queued version of a route.
+struct RouteVersion {
+    key: ObjectKey,
+    matches: RouteMatches,
+    dependencies: Dependencies,
 }
 
 /// The changes of a batch that the routes of other namespaces may not be prepared for, by the object that those routes use.
@@ -56,6 +65,7 @@ impl<'s> Relations<'s> {
             requests: BTreeMap::new(),
             shared_changes: BTreeMap::new(),
             protected_routes: BTreeMap::new(),
+            routes: BTreeMap::new(),
         }
     }
 
@@ -147,49 +157,59 @@ impl<'s> Relations<'s> {
             .contains(key)
     }
 
+    /// Returns the routes of `namespace`, or all.
+    fn routes_of(&mut self, namespace: Option<&'s str>) -> Rc<[RouteVersion]> {
+        let store = self.store;
+        let read = |(key, version): (ObjectKey, &Manifest)| RouteVersion {
+            matches: RouteMatches::read(&key, version),
+            dependencies: store.dependencies_of([(key.clone(), version)]),
+            key,
+        };
+        Rc::clone(self.routes.entry(namespace).or_insert_with(|| match namespace {
+            Some(namespace) => store.versions_in(namespace, Kind::ROUTES).map(read).collect(),
+            None => store.route_versions().map(read).collect(),
+        }))
+    }
+
     /// Returns the requests that a batch affects, through routes or through the objects that they use.
     fn requests_of(
         &mut self,
         (namespace, position, batch): (&'s str, Position, &Batch),
     ) -> Rc<ChangedRequests> {
-        let store = self.store;
-        Rc::clone(self.requests.entry((namespace, position)).or_insert_with(|| {
-            let mut requests = batch.requests.clone();
-            if !batch.controlled_objects.is_empty() {
-                for (route, version) in store.versions_in(namespace, Kind::ROUTES) {
-                    let dependencies = store.dependencies_of([(route.clone(), version)]);
-                    if dependencies.is_controlled_by(&route, &batch.controlled_objects) {
-                        requests.record_policy(&route, version);
-                    }
+        if let Some(known) = self.requests.get(&(namespace, position)) {
+            return Rc::clone(known);
+        }
+        let (store, mut requests) = (self.store, batch.requests.clone());
+        let (controlled, attaching) = (&batch.controlled_objects, &batch.attaching_objects);
+        let has_new_labels = attaching.contains(&(Kind::Namespace, Name::new("", namespace)));
+        if has_new_labels || !controlled.is_empty() {
+            for route in &*self.routes_of(Some(namespace)) {
+                if has_new_labels {
+                    requests.record_attachment(&route.key, &route.matches);
+                } else if route.dependencies.is_controlled_by(&route.key, controlled) {
+                    requests.record_policy(&route.key, &route.matches);
                 }
             }
-            if !batch.attaching_objects.is_empty() {
-                let has_sets = batch
-                    .attaching_objects
-                    .iter()
-                    .any(|(kind, _)| *kind == Kind::ListenerSet);
-                for (route, version) in store.route_versions() {
-                    let own = (Kind::Namespace, Name::new("", &*route.1.namespace));
-                    let dependencies = || store.dependencies_of([(route.clone(), version)]);
-                    if batch.attaching_objects.contains(&own)
-                        || has_sets
-                            && dependencies()
-                                .parents()
-                                .any(|key| batch.attaching_objects.contains(key))
-                    {
-                        requests.record_attachment(&route, version);
-                    }
+        }
+        if attaching.iter().any(|(kind, _)| *kind == Kind::ListenerSet) {
+            for route in &*self.routes_of(None) {
+                if route.dependencies.parents().any(|key| attaching.contains(key)) {
+                    requests.record_attachment(&route.key, &route.matches);
                 }
             }
-            if store.has_exclusive_hosts.load(Relaxed) {
-                let is_kept = |(key, version): &(ObjectKey, &Manifest)| match batch.changes.get(key) {
-                    Some(next) => next.as_ref() == Some(version),
-                    None => store.objects.get(key.0, &key.1) == Some(version),
-                };
-                requests.record_released_hosts(store.versions_in(namespace, Kind::ROUTES).filter(is_kept));
-            }
-            Rc::new(requests)
-        }))
+        }
+        if store.has_exclusive_hosts.load(Relaxed) {
+            let is_kept = |(key, version): &(ObjectKey, &Manifest)| match batch.changes.get(key) {
+                Some(next) => next.as_ref() == Some(version),
+                None => store.objects.get(key.0, &key.1) == Some(version),
+            };
+            requests.record_released_hosts(store.versions_in(namespace, Kind::ROUTES).filter(is_kept));
+        }
+        Rc::clone(
+            self.requests
+                .entry((namespace, position))
+                .or_insert(Rc::new(requests)),
+        )
     }
 
     /// Whether a version of `route` may have an access control of its own.
@@ -219,20 +239,24 @@ impl<'s> Relations<'s> {
         shared: &ObjectKey,
         ticket: Ticket,
     ) -> (BTreeSet<ObjectKey>, Wait) {
-        let (store, mut own, mut wait) = (self.store, BTreeSet::new(), Wait::Never);
+        let (mut own, mut wait) = (BTreeSet::new(), Wait::Never);
+        if requests.is_empty() {
+            return (own, wait);
+        }
         let affects_others = requests.adds_protected_match(ticket, |route| self.is_protected(route));
-        let is_affected =
-            |(_, name): &ObjectKey| affects_others || (name.namespace == namespace && !requests.is_empty());
-        for (route, version) in store.route_versions().filter(|(route, _)| is_affected(route)) {
-            if !requests.outdates(ticket, (&route, version), |route| self.is_protected(route)) {
+        for RouteVersion {
+            key,
+            matches,
+            dependencies,
+        } in &*self.routes_of((!affects_others).then_some(namespace))
+        {
+            if !(requests.outdates(ticket, (key, matches), |route| self.is_protected(route))
+                && dependencies.contains(shared))
+            {
                 continue;
             }
-            let dependencies = store.dependencies_of([(route.clone(), version)]);
-            if !dependencies.contains(shared) {
-                continue;
-            }
-            if route.1.namespace == namespace {
-                own.insert(route);
+            if key.1.namespace == namespace {
+                own.insert(key.clone());
             } else if dependencies
                 .services()
                 .any(|service| self.depends_on(namespace, service))
