@@ -315,12 +315,10 @@ impl Connection {
         if previous.is_some_and(|at| started_at <= at + BUSY_IDLE_TIME_MAX) {
             return false;
         }
-        let is_wanted = slots.has_waiting_clients();
-        // A new client that is served once while others wait says nothing about the idle ones.
-        if previous.is_some() || !is_wanted {
-            slots.record_http1_response(now);
+        if previous.is_some() {
+            slots.record_resumption(now);
         }
-        is_wanted
+        slots.has_waiting_clients()
     }
 
     pub(super) fn count_response(&self) {

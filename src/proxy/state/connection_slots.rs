@@ -18,9 +18,9 @@ pub(crate) struct ConnectionSlots {
     waiting_clients: AtomicUsize,
     demand: watch::Sender<Demand>,
     created_at: Instant,
-    /// The second since `created_at` of the last call of [`Self::record_http1_response`]. It rarely changes, so that workers
+    /// The second since `created_at` of the last call of [`Self::record_resumption`]. It rarely changes, so that workers
     /// only read its cache line.
-    last_active_second: AtomicU64,
+    last_resumption_second: AtomicU64,
 }
 
 #[derive(Default)]
@@ -54,7 +54,7 @@ impl ConnectionSlots {
             waiting_clients: AtomicUsize::new(0),
             demand: watch::Sender::default(),
             created_at: now,
-            last_active_second: AtomicU64::new(0),
+            last_resumption_second: AtomicU64::new(0),
         }
     }
 
@@ -81,11 +81,11 @@ impl ConnectionSlots {
         self.waiting_clients.load(Relaxed) > 0
     }
 
-    /// Records a response to an HTTP/1 client that may pause between its requests.
-    pub(crate) fn record_http1_response(&self, now: Instant) {
+    /// Records that an HTTP/1 connection has been used again after a pause.
+    pub(crate) fn record_resumption(&self, now: Instant) {
         let second = now.saturating_duration_since(self.created_at).as_secs();
-        if self.last_active_second.load(Relaxed) < second {
-            self.last_active_second.store(second, Relaxed);
+        if self.last_resumption_second.load(Relaxed) < second {
+            self.last_resumption_second.store(second, Relaxed);
         }
     }
 
@@ -93,7 +93,7 @@ impl ConnectionSlots {
     pub(crate) fn urgency(&self, now: Instant) -> Urgency {
         let second = now.saturating_duration_since(self.created_at).as_secs();
         match self.demand.borrow().overdue_clients {
-            _ if second > self.last_active_second.load(Relaxed) + 1 => Urgency::Unaided,
+            _ if second > self.last_resumption_second.load(Relaxed) + 1 => Urgency::Unaided,
             0 => Urgency::Normal,
             _ => Urgency::Overdue,
         }
@@ -145,7 +145,7 @@ mod tests {
         let at = |millis| start + std::time::Duration::from_millis(millis);
         let slots = ConnectionSlots::new(1, start);
         for response in [5_000, 7_999] {
-            slots.record_http1_response(at(response));
+            slots.record_resumption(at(response));
             assert_eq!(
                 [1_000, 2_000].map(|pause| slots.urgency(at(response + pause))),
                 [Urgency::Normal, Urgency::Unaided]
