@@ -141,10 +141,9 @@ impl<'c> Preflight<'_, 'c> {
     pub(super) fn was_approved_for_other_route(&self, matched: MatchedRoute<'_>) -> bool {
         let (method, headers) = (self.request.method, self.request.headers);
         let allows = |cors: Option<&Cors>| cors.is_some_and(|it| it.allows_request(method, headers));
-        let has_cors = self.cors(matched).is_some();
         if self.context.is_forward_auth
             || allows(self.cors(matched))
-            || !has_cors && self.is_left_to_upstream(method)
+            || !self.answers_preflights(matched) && self.is_left_to_upstream(method)
         {
             return false;
         }
@@ -156,7 +155,7 @@ impl<'c> Preflight<'_, 'c> {
         let by_headers = self.routes_by_headers(method, &headers.keys().cloned().collect(), None);
         let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
         // A route without CORS settings may be selected by a header that no script has set.
-        if !routes.is_empty() && has_cors {
+        if !routes.is_empty() && self.cors(matched).is_some() {
             let request = &MatchInput {
                 headers: &HeaderMap::new(),
                 ..*self.request

@@ -246,15 +246,19 @@ async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_wr
 async fn an_upstream_keeps_its_own_cors_beside_a_route_that_matches_on_a_header() {
     let upstream = MockUpstream::spawn_echo().await;
     let listed = "{origins: 'http://own', max_age: 9s}";
-    for (condition, cors, origin, is_forwarded) in [
-        ("x-v: '2'", listed, "own", false),
-        ("x-v: '2'", listed, "partner", true),
-        ("x-v: '2'", "{max_age: 9s}", "own", true),
-        ("x-v: {present: true}", "{max_age: 9s}", "own", false),
-        ("content-type: application/grpc-web", listed, "own", true),
+    let continuing = "{origins: 'http://own', preflight_continue: true}";
+    for (condition, cors, rest, origin, is_forwarded) in [
+        ("x-v: '2'", listed, "off", "own", false),
+        ("x-v: '2'", listed, "off", "partner", true),
+        ("x-v: '2'", "{max_age: 9s}", "off", "own", true),
+        ("x-v: '2'", "{max_age: 9s}", continuing, "partner", true),
+        ("x-v: {present: true}", "{max_age: 9s}", "off", "own", false),
+        ("content-type: application/grpc-web", listed, "off", "own", true),
     ] {
         let yaml = format!(
-            "routes: [{{name: new, upstream: up, headers: {{{condition}}}, cors: {cors}}}, {{name: rest, upstream: up}}]"
+            "routes:
+- {{name: new, upstream: up, headers: {{{condition}}}, cors: {cors}}}
+- {{name: rest, upstream: up, cors: {rest}}}"
         );
         let gateway = Gateway::start(upstream.address, &yaml);
         let send = async |method: &str, headers: &str| {
