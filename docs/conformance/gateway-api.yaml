@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-03T14:13:50Z"
+date: "2027-01-04T14:28:40Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: weir-gateway
   project: weir
   url: https://github.com/weir-gateway/weir
-  version: 0.8.0
+  version: 0.9.0
 kind: ConformanceReport
 mode: default
 profiles:
