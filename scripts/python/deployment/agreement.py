@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from .objects import WORKLOADS, Objects, data, gateways, is_hook
+from .objects import WORKLOADS, Objects, container, data, gateways, is_hook
 
 # What tells one release of a chart from another, which kustomize does not know.
 HELMS = {"app.kubernetes.io/instance", "app.kubernetes.io/version", "app.kubernetes.io/managed-by", "helm.sh/chart"}
@@ -32,7 +32,17 @@ def essence(objects: Objects) -> dict[str, Any]:
             plain["data"] = {name: yaml.safe_load(text) for name, text in data(thing).items()}
             plain["data"]["weir.yaml"]["cluster"].pop("id", None)
         found[f"{thing['kind']} {thing['metadata']['name']}"] = plain
+    _resolve_variables(found)
     return found
+
+
+def _resolve_variables(found: dict[str, Any]) -> None:
+    """Moves the values that variables take from a ConfigMap into the pod template."""
+    for thing in found.values():
+        for variable in container(thing).get("env", []) if thing["kind"] in WORKLOADS else []:
+            if source := variable.get("valueFrom", {}).get("configMapKeyRef"):
+                del variable["valueFrom"]
+                variable["value"] = found[f"ConfigMap {source['name']}"]["data"].pop(source["key"], None)
 
 
 def _plain(value: Any) -> Any:

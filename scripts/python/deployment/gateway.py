@@ -92,6 +92,12 @@ def _environment(objects: Objects, workload: Object, address: str) -> dict[str, 
         elif "secretKeyRef" in source:
             secret = named(objects, "Secret", source["secretKeyRef"]["name"])
             value = data(secret)[source["secretKeyRef"]["key"]] if secret else SOME_SECRET
+        elif "configMapKeyRef" in source:
+            config_map = named(objects, "ConfigMap", source["configMapKeyRef"]["name"])
+            values = data(config_map) if config_map else {}
+            if source["configMapKeyRef"]["key"] not in values:
+                continue
+            value = values[source["configMapKeyRef"]["key"]]
         else:
             value = variable["value"]
         found[variable["name"]] = value

@@ -107,8 +107,8 @@ def _check_min_roster(report: Report) -> None:
     extra = [{"name": "WEIR_MIN_ROSTER", "value": "3"}]
     report.equal("so does a variable", setting(extraEnv=extra), (["3"], None))
     report.equal("a single pod resumes its window after a restart", setting(replicas=1), ([], None))
-    templates = [gateways(chart(CHART, {"syncMode": "bounded", "replicas": count}))["spec"]["template"] for count in (1, 3)]
-    report.equal("scaling to one pod does not restart it", *templates)
+    one, three = (gateways(chart(CHART, {"syncMode": "bounded", "replicas": count})) for count in (1, 3))
+    report.equal("scaling to one pod does not restart it", one["spec"]["template"], three["spec"]["template"])
 
 
 def _check_secret(report: Report) -> None:
