@@ -448,6 +448,40 @@ async fn a_name_that_no_longer_exists_loses_its_addresses_and_is_reported_until_
     assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 200);
 }
 
+#[tokio::test]
+async fn a_lost_name_is_not_reported_while_its_upstream_has_another_endpoint() {
+    let records = Arc::new(Mutex::new(Some([parse_ips(&["127.0.0.2"]), parse_ips(&[])])));
+    let dns = start_address_dns_server(Arc::clone(&records), 0, QueryTimesById::default()).await;
+    let gateway = start_gateway_from_yaml(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms}}\n\
+         upstreams: [{{name: up, targets: ['http://app.test', 'http://127.0.0.1:9']}}]\n"
+    ));
+    let endpoint_count = || gateway.metrics().upstreams[0].endpoints.len();
+    eventually("the name is resolved", async || endpoint_count() == 2).await;
+    *records.lock().unwrap() = Some([parse_ips(&[]), parse_ips(&[])]);
+    eventually("the name is lost", async || endpoint_count() == 1).await;
+    assert_eq!(gateway.shared.metrics().failing_upstreams(), []);
+}
+
+#[tokio::test]
+async fn a_reload_looks_up_a_name_without_addresses_at_once() {
+    let records = Arc::new(Mutex::new(Some([parse_ips(&[]), parse_ips(&[])])));
+    let dns = start_address_dns_server(Arc::clone(&records), 0, QueryTimesById::default()).await;
+    let config = format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 1day}}\nupstreams: [{{name: up, targets: ['http://app.test']}}]\n"
+    );
+    let mut gateway = start_gateway_from_yaml(&config);
+    // A request waits for the first lookup.
+    assert_eq!(with_timeout(gateway.send_request(GET)).await.status(), 503);
+    *records.lock().unwrap() = Some([parse_ips(&["127.0.0.1"]), parse_ips(&[])]);
+    let yaml = add_default_settings(&config);
+    gateway.reload_without_defaults(&yaml).await.unwrap();
+    eventually("the name is resolved", async || {
+        endpoint_addresses(&gateway) == ["127.0.0.1"]
+    })
+    .await;
+}
+
 /// Starts a name server that has an address for every name.
 async fn start_counting_dns_server() -> (SocketAddr, QueryIdsByName) {
     let queries = QueryIdsByName::default();

@@ -197,6 +197,22 @@ mod tests {
     }
 
     #[test]
+    fn only_a_name_that_never_had_addresses_is_retried_with_a_backoff() {
+        let mut answers = DnsAnswers::default();
+        let missing = || Lookup::Failed(ResolveError::NoRecords);
+        assert_eq!(record(&mut answers, missing()), Outcome::Failure);
+        let found = ResolvedAddresses {
+            addresses: vec![[10, 0, 0, 1].into()],
+            ttl: TTL,
+            error: None,
+        };
+        record(&mut answers, Lookup::Addresses(found));
+        for _ in 0..2 * MISSES_MAX {
+            assert_eq!(record(&mut answers, missing()), Outcome::Missing);
+        }
+    }
+
+    #[test]
     fn an_srv_target_that_does_not_exist_is_removed_alone() {
         let lookup = |hosts: &[u8], missing: &[u8]| {
             let target = |host: &u8| SrvTarget {
