@@ -2,6 +2,7 @@
 
 use weir_admin::views::{ModeView, StatusView};
 use weir_client::sync_mode::{switch, switch_now};
+use weir_core::SyncMode;
 
 use super::status;
 use crate::args::ModeArgs;
@@ -28,6 +29,11 @@ pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
         switch(args.node.address(), token.as_deref(), mode).await?
     };
     if let Some(warning) = status::split_warning(&mut args.node.client()?).await {
+        print_err(warning);
+    }
+    if mode == SyncMode::Bounded
+        && let Some(warning) = status::silent_seed_warning(&mut args.node.client()?).await
+    {
         print_err(warning);
     }
     let notice = if args.now { SUSPENSION_NOTICE } else { "" };
@@ -63,8 +69,6 @@ fn format_mode_switch(response: &ModeView, nodes: usize, noun: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::SyncMode;
-
     use super::*;
 
     #[test]
