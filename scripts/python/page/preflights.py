@@ -74,7 +74,7 @@ def routes_by_header(report: Report, browser: Browser) -> None:
         routes: list[dict[str, Any]] = []
         for name, origin in (("open", "*"), ("restricted", other.url)):
             common = {"path_prefix": f"/{name}", "upstream": "app"}
-            conditions = {"methods": ["DELETE"], "headers": version}
+            conditions = {"methods": WRITES, "headers": version}
             routes += [
                 {"name": f"{name}-2", "cors": {"origins": [own.url], "max_age": "1h"}, **common, **conditions},
                 {"name": name, "cors": {"origins": [origin], "max_age": "1h"}, **common},
@@ -85,10 +85,10 @@ def routes_by_header(report: Report, browser: Browser) -> None:
             ("the allowed site", own, "open", [("DELETE", version), ("DELETE", {})], [200, 200], ["DELETE"] * 2),
         ]
         unknown = {"x-api-version": "3"}
-        cases += [
-            ("the allowed site with another value", own, "restricted", [("DELETE", unknown)], [0], []),
-            ("another site with another value", other, "restricted", [("DELETE", unknown)], [200], ["DELETE"]),
-        ]
+        cases.append(("the allowed site with another value", own, "restricted", [("DELETE", unknown)], [0], []))
+        writes = [(method, headers) for headers in (unknown, version) for method in WRITES]
+        for name in ("open", "restricted"):
+            cases.append(("another site with each value", other, name, writes, [200, 200, 0, 0], WRITES))
         calls = [("DELETE", {}), ("GET", version), ("DELETE", version)]
         for name in ("open", "restricted"):
             cases.append(("another site", other, name, calls, [200, 200, 0], ["DELETE", "GET"]))

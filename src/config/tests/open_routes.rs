@@ -253,3 +253,36 @@ fn no_example_takes_requests_from_a_protected_route_without_a_warning() {
     }
     assert!(taken > 0);
 }
+
+#[test]
+fn cors_rules_that_the_value_of_a_header_selects_are_reported_if_they_do_not_hold() {
+    const OWN: &str = "cors: {origins: 'https://own.example'}";
+    for (conditions, other, expected) in [
+        (
+            "headers: {x-v: '2'}",
+            "cors: {}",
+            Some("approves it for all sites"),
+        ),
+        (
+            "headers: {x-v: '2'}, methods: PUT",
+            "cors: off",
+            Some("can also write to route `o`"),
+        ),
+        ("headers: {x-v: '2'}", OWN, None),
+        ("headers: {x-v: '2'}", "respond: {status: 404}", None),
+        ("headers: {x-v: '2'}", "methods: POST, cors: off", None),
+        ("headers: {x-v: '2'}, methods: GET", "cors: {}", None),
+        ("headers: {x-v: '2'}, path: /a", "path: /b, cors: {}", None),
+        ("headers: {x-v: {present: true}}", "cors: {}", None),
+        ("headers: {content-type: application/grpc-web}", "cors: off", None),
+    ] {
+        let found = warnings(&format!("{conditions}, {OWN}"), other, "");
+        let found = Vec::from_iter(found.iter().filter(|it| it.contains("preflight does not show")));
+        assert_eq!(
+            found.len(),
+            usize::from(expected.is_some()),
+            "{conditions} {other}"
+        );
+        assert!(expected.is_none_or(|it| found[0].contains(it)), "{found:?}");
+    }
+}

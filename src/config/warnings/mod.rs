@@ -15,6 +15,7 @@
 //! - `headers`: headers that are read before Weir sets them.
 //! - `open_routes`: routes that take requests from protected ones.
 //! - `precedence`: protected routes that never match.
+//! - `preflights`: CORS rules that the value of a header selects.
 //! - `probe`: sample requests, and the routes that they reach.
 //! - `spellings`: restrictions that letter case, a trailing slash or HEAD avoids.
 //! - `deployment`: node settings.
@@ -36,6 +37,7 @@ mod open_routes;
 mod partial_start;
 mod paths;
 mod precedence;
+mod preflights;
 mod probe;
 mod routes;
 mod rules;
@@ -57,10 +59,13 @@ impl Config {
     /// source positions.
     #[must_use]
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
-        self.warnings_with(layer, open_routes::check)
+        self.warnings_with(layer, |config, warnings| {
+            open_routes::check(config, warnings);
+            preflights::check(config, warnings);
+        })
     }
 
-    /// Like [`Config::warnings`], but without the search for open routes, which must not delay a start or a reload.
+    /// Like [`Config::warnings`], but without the searches among routes, which must not delay a start or a reload.
     #[doc(hidden)]
     #[must_use]
     pub fn startup_warnings(&self, layer: &Layer) -> Vec<ConfigError> {

@@ -28,7 +28,7 @@ pub(super) struct Sample {
     listener_index: usize,
     host: String,
     scheme: UrlScheme,
-    headers: HeaderMap,
+    pub(super) headers: HeaderMap,
     query: String,
 }
 

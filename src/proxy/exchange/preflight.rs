@@ -7,7 +7,9 @@
 //! that approves it answers, and the answer is not cached if another one is stricter. A write that then reaches a route which
 //! does not allow it is rejected, unless that route leaves CORS to its upstream.
 
+use std::cell::RefCell;
 use std::collections::HashSet;
+use std::rc::Rc;
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION,
@@ -31,6 +33,15 @@ const COMMON_METHODS: [Method; 6] = [
     Method::PATCH,
     Method::DELETE,
 ];
+
+type HeaderNames = HashSet<HeaderName, foldhash::fast::RandomState>;
+
+/// The routes that requests with one method can reach, depending on the values of some headers.
+struct PossibleRoutes<'c> {
+    by_headers: Vec<&'c MatchCandidate>,
+    /// The route for all other values.
+    without_headers: Option<MatchedRoute<'c>>,
+}
 
 /// A preflight, or the request that follows one.
 pub(super) struct Preflight<'r, 'c> {
@@ -57,14 +68,13 @@ impl<'c> Preflight<'_, 'c> {
             return None;
         }
         let requested = self.requested_headers();
-        let by_headers = self.route_by_headers(announced, &requested, None);
+        let possible = self.routes_of(announced, &requested, None);
+        let by_headers = self.route_by_headers(&possible, announced, &requested, None);
         let by_headers = by_headers.filter(|route| {
             !self.is_left_to_upstream(announced)
                 || self.answers_before_upstream(*route, announced, &requested)
         });
-        let mut routes = by_headers
-            .into_iter()
-            .chain(self.route_without_headers(announced));
+        let mut routes = by_headers.into_iter().chain(possible.without_headers);
         routes.find(|route| self.answers_preflights(*route))
     }
 
@@ -81,12 +91,7 @@ impl<'c> Preflight<'_, 'c> {
 
     /// Whether `route`, which the headers `names` can select, takes a preflight from the upstream. It must approve it. If other
     /// values lead to the upstream, it must also list the origin, and match on a header that is there to select it.
-    fn answers_before_upstream(
-        &self,
-        route: MatchedRoute<'_>,
-        method: &Method,
-        names: &HashSet<HeaderName>,
-    ) -> bool {
+    fn answers_before_upstream(&self, route: MatchedRoute<'_>, method: &Method, names: &HeaderNames) -> bool {
         let approving = self
             .cors(route)
             .filter(|cors| cors.approves(method, self.request.headers));
@@ -105,9 +110,23 @@ impl<'c> Preflight<'_, 'c> {
     pub(super) fn answer(&self, index: usize, cors: &Cors, announced: Option<&Method>) -> HeaderMap {
         let fallback = self.answers_for_others(index).then_some(cors);
         let requested = self.requested_headers();
+        // Each search can visit hundreds of routes, and most methods are needed several times.
+        let known = RefCell::new(Vec::<(Method, Rc<PossibleRoutes<'c>>)>::new());
+        let routes_of = |method: &Method| {
+            let mut known = known.borrow_mut();
+            let position = known.iter().position(|(it, _)| it == method).unwrap_or_else(|| {
+                known.push((
+                    method.clone(),
+                    self.routes_of(method, &requested, fallback).into(),
+                ));
+                known.len() - 1
+            });
+            Rc::clone(&known[position].1)
+        };
         let refusing_route = |method: &Method, answering: &Cors| {
-            let route = self.route_by_headers(method, &requested, fallback);
-            let route = route.or_else(|| self.route_without_headers(method));
+            let routes = routes_of(method);
+            let route = self.route_by_headers(&routes, method, &requested, fallback);
+            let route = route.or(routes.without_headers);
             route.filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, method))
         };
         let refusing = announced.and_then(|method| refusing_route(method, cors));
@@ -128,7 +147,13 @@ impl<'c> Preflight<'_, 'c> {
         if headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
             && (refusing_route(&Method::POST, cors)
                 .is_some_and(|route| self.config(route).upstreams().next().is_some())
-                || methods.any(|method| self.can_select_stricter_route(&method, &allowed, cors, fallback)))
+                || methods.any(|method| {
+                    let routes = match allowed == requested {
+                        true => routes_of(&method),
+                        false => self.routes_of(&method, &allowed, fallback).into(),
+                    };
+                    self.can_select_stricter_route(&routes, &method, cors, fallback)
+                }))
         {
             headers.insert(ACCESS_CONTROL_MAX_AGE, 0_u32.into());
         }
@@ -171,25 +196,20 @@ impl<'c> Preflight<'_, 'c> {
         conditions.all(|it| it.methods[..] == [Method::OPTIONS])
     }
 
-    /// Returns whether the headers `names` choose among several routes for `method`, of which one allows less than `answering`.
+    /// Returns whether headers choose among several `routes` for `method`, of which one allows less than `answering`.
     fn can_select_stricter_route(
         &self,
+        routes: &PossibleRoutes<'c>,
         method: &Method,
-        names: &HashSet<HeaderName>,
         answering: &Cors,
         fallback: Option<&Cors>,
     ) -> bool {
-        let by_headers = self.routes_by_headers(method, names, fallback);
-        let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
-        if routes.is_empty() {
-            return false;
-        }
-        routes.extend(self.route_without_headers(method));
-        let settings = || routes.iter().map(|route| self.cors(*route).or(fallback));
-        settings()
-            .flatten()
-            .chain([answering])
-            .any(|cors| cors.allows_method(method))
+        let settings = || {
+            let by_headers = routes.by_headers.iter().map(|it| it.matched());
+            (by_headers.chain(routes.without_headers)).map(|route| self.cors(route).or(fallback))
+        };
+        !routes.by_headers.is_empty()
+            && (settings().flatten().chain([answering])).any(|cors| cors.allows_method(method))
             && settings().any(|cors| self.is_stricter(cors, answering, method))
     }
 
@@ -201,30 +221,32 @@ impl<'c> Preflight<'_, 'c> {
     /// approves it, preferably with credentials.
     fn route_by_headers(
         &self,
+        routes: &PossibleRoutes<'c>,
         method: &Method,
-        names: &HashSet<HeaderName>,
+        names: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> Option<MatchedRoute<'c>> {
-        let by_headers = self.routes_by_headers(method, names, fallback);
-        let first = by_headers.first()?.matched();
-        let settings = |route: MatchedRoute<'_>| self.cors(route).or(fallback);
-        // Other values lead to the route without such conditions. A header that is there to select a route outweighs that
-        // route's `*` for writes. A read does no harm, because the response of the other route is not readable.
-        let has_selector = ![Method::GET, Method::HEAD].contains(method)
-            && (by_headers.iter()).any(|it| it.depends_on_value(|name| is_selector(name, names)));
-        let rest = self.route_without_headers(method).filter(|route| {
-            by_headers
-                .iter()
-                .all(|it| it.depends_on_value(|name| names.contains(name)))
-                && settings(*route).is_some_and(|cors| cors.lists_origins() || !has_selector)
+        let first = routes.by_headers.first()?.matched();
+        let rest = routes.without_headers.filter(|_| {
+            (routes.by_headers.iter()).all(|it| it.depends_on_value(|name| names.contains(name)))
         });
-        let routes = by_headers.iter().map(|it| it.matched()).chain(rest);
-        let approving = routes.filter_map(|route| {
-            let cors = settings(route).filter(|it| it.approves(method, self.request.headers))?;
-            Some((!cors.allows_credentials(), route))
-        });
-        let best = approving.min_by_key(|(lacks_credentials, _)| *lacks_credentials);
-        Some(best.map_or(first, |(_, route)| route))
+        let candidates = || routes.by_headers.iter().map(|it| it.matched()).chain(rest);
+        let find = |needs_credentials: bool| {
+            candidates().find(|route| {
+                self.cors(*route).or(fallback).is_some_and(|cors| {
+                    (cors.allows_credentials() || !needs_credentials)
+                        && cors.approves(method, self.request.headers)
+                })
+            })
+        };
+        find(true).or_else(|| find(false)).or(Some(first))
+    }
+
+    fn routes_of(&self, method: &Method, names: &HeaderNames, fallback: Option<&Cors>) -> PossibleRoutes<'c> {
+        PossibleRoutes {
+            by_headers: self.routes_by_headers(method, names, fallback),
+            without_headers: self.route_without_headers(method),
+        }
     }
 
     /// Returns the routes that a request can select by the headers `names`.
@@ -234,7 +256,7 @@ impl<'c> Preflight<'_, 'c> {
     fn routes_by_headers(
         &self,
         method: &Method,
-        names: &HashSet<HeaderName>,
+        names: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> Vec<&'c MatchCandidate> {
         if names.is_empty() {
@@ -270,7 +292,7 @@ impl<'c> Preflight<'_, 'c> {
         })
     }
 
-    fn requested_headers(&self) -> HashSet<HeaderName> {
+    fn requested_headers(&self) -> HeaderNames {
         header_names(self.request.headers.get(ACCESS_CONTROL_REQUEST_HEADERS))
     }
 
@@ -284,11 +306,11 @@ impl<'c> Preflight<'_, 'c> {
 }
 
 /// Whether `name` is among `names`, and is there to select a route. Scripts send the two common headers for other reasons.
-fn is_selector(name: &HeaderName, names: &HashSet<HeaderName>) -> bool {
+fn is_selector(name: &HeaderName, names: &HeaderNames) -> bool {
     names.contains(name) && name != CONTENT_TYPE && name != AUTHORIZATION
 }
 
-fn header_names(list: Option<&HeaderValue>) -> HashSet<HeaderName> {
+fn header_names(list: Option<&HeaderValue>) -> HeaderNames {
     let names = list.into_iter().flat_map(split_names);
     names
         .filter_map(|name| HeaderName::from_bytes(name).ok())

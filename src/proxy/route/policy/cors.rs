@@ -194,7 +194,7 @@ pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
         && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
-/// Returns whether a request to `host` is a write from another origin, which a browser sends only after a preflight.
+/// Returns whether a request to `host` is a write from another origin, which a browser may have sent after a preflight.
 pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &str) -> bool {
     let is_form = |value: &HeaderValue| {
         let essence = value
@@ -206,7 +206,11 @@ pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &
     };
     let is_write = match *method {
         Method::GET | Method::HEAD | Method::OPTIONS => false,
-        Method::POST => !headers.get(CONTENT_TYPE).is_none_or(is_form),
+        // Only a script in this mode can set other headers. Browsers name the mode to HTTPS and loopback addresses.
+        Method::POST => {
+            !headers.get(CONTENT_TYPE).is_none_or(is_form)
+                || headers.get("sec-fetch-mode").is_some_and(|mode| mode == "cors")
+        }
         _ => true,
     };
     let is_foreign = |origin: &HeaderValue| {

@@ -147,13 +147,13 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
             "x-v",
             Some("0"),
         ),
-        (&[&second, &open], "other", "PUT", "x-v", None),
+        (&[&second, &open], "other", "PUT", "x-v", Some("0")),
         (&[&second, &open], "other", "PUT", "x-a", Some("9")),
         (&[&second, &open], "other", "GET", "x-v", Some("0")),
         (&[&second, &listed], "other", "PUT", "x-a", Some("0")),
         (&[&second, &first], "own", "PUT", "x-v", Some("0")),
         (&[&second, &first], "other", "PUT", "x-v", Some("0")),
-        (&[&second, &first, &open], "third", "PUT", "x-v", None),
+        (&[&second, &first, &open], "third", "PUT", "x-v", Some("0")),
         (&[&by_value, &open], "other", "PUT", "x-v", Some("9")),
         (&[&by_presence, &open], "other", "PUT", "x-v", None),
         (
@@ -165,7 +165,7 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
         ),
         (&[&by_presence, &own], "own", "PUT", "x-v", None),
         (&[&any_method, &open], "other", "GET", "x-v", Some("0")),
-        (&[&any_method, &open], "other", "PUT", "x-v", None),
+        (&[&any_method, &open], "other", "PUT", "x-v", Some("0")),
         (&[&by_type, &open], "other", "PUT", "content-type", Some("0")),
     ] {
         let routes: String = routes.iter().map(|route| route.as_str()).collect();
@@ -221,6 +221,8 @@ async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_wr
             "x-v: junk\r\ncontent-type: application/json",
             403,
         ),
+        ("POST /", "partner", "x-v: junk\r\nsec-fetch-mode: cors", 403),
+        ("POST /", "partner", "x-v: junk\r\nsec-fetch-mode: navigate", 200),
         // No preflight for another route has let these through.
         ("PUT /", "a", "x-v: 2", 200),
         ("PUT /", "own", "x-v: junk\r\nsec-fetch-site: same-origin", 200),
