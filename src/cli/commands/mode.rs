@@ -4,7 +4,7 @@ use weir_admin::views::{ModeView, StatusView};
 use weir_client::sync_mode::{switch, switch_now};
 use weir_core::SyncMode;
 
-use super::status;
+use super::{roster, status};
 use crate::args::ModeArgs;
 use crate::output::{print, print_err};
 
@@ -32,7 +32,7 @@ pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
         print_err(warning);
     }
     if mode == SyncMode::Bounded
-        && let Some(warning) = status::silent_seed_warning(&mut args.node.client()?).await
+        && let Some(warning) = roster::waiting_warning(&mut args.node.client()?).await
     {
         print_err(warning);
     }

@@ -1,12 +1,19 @@
 //! `weir roster`: lists the members of the bounded mode roster, or removes one.
 
+use std::time::Duration;
+
 use http::Method;
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, WithWarnings};
+use weir_client::admin::AdminClient;
 use weir_core::replica::NodeId;
 use weir_core::text::sanitize;
 
 use crate::args::{RosterArgs, RosterCommand};
 use crate::output::{print, print_warnings};
+
+/// The time that running nodes get to form a roster after a switch to bounded mode: twenty gossip rounds at the default interval.
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Shows the roster of the node at `--admin`, or removes a node from it.
 ///
@@ -35,6 +42,38 @@ pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
             ))
         }
     }
+}
+
+/// Returns a warning if the roster keeps waiting for listed nodes after a switch to bounded mode.
+pub(super) async fn waiting_warning(node: &mut AdminClient) -> Option<String> {
+    let mut awaited = Vec::new();
+    let polling = async {
+        while let Ok(roster) = node
+            .call::<RosterView>(Method::GET, "/v1/roster", None::<()>)
+            .await
+        {
+            let listed = roster.members.iter().filter(|member| is_listed_address(member));
+            awaited = listed
+                .map(|member| sanitize(&member.node_id).to_string())
+                .collect();
+            if roster.bounded && awaited.is_empty() {
+                break;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = tokio::time::timeout(FORMATION_TIMEOUT, polling).await;
+    Some(format!(
+        "warning: bounded mode will deny all requests until these listed nodes answer: {}; start them, run `weir roster forget {}` \
+         if no node runs there, or switch back with `weir mode gossip --now`",
+        awaited.join(", "),
+        awaited.first()?
+    ))
+}
+
+/// Whether `member` stands for a listed node that has not answered.
+fn is_listed_address(member: &MemberView) -> bool {
+    NodeId::from_id_or_address(&member.node_id).is_ok_and(|node| node.is_address())
 }
 
 fn format_roster(roster: &RosterView) -> String {
@@ -79,7 +118,7 @@ fn describe_member(member: &MemberView) -> String {
     if let Some(until) = &member.departed_until {
         return format!("takes no share of windows after {until}");
     }
-    if NodeId::from_id_or_address(&member.node_id).is_ok_and(|node| node.is_address()) {
+    if is_listed_address(member) {
         return format!("listed in seeds or DNS, no answer since {}", member.from);
     }
     let mut text = match &member.dead_since {

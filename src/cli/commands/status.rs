@@ -64,17 +64,6 @@ pub(crate) async fn split_warning(node: &mut AdminClient) -> Option<String> {
     ))
 }
 
-/// Returns a warning if a listed node is silent, because bounded mode may wait for it.
-pub(crate) async fn silent_seed_warning(node: &mut AdminClient) -> Option<String> {
-    let mut findings = fetch(node).await.ok()?.findings.into_iter();
-    let silent = findings.find(|it| it.code == "seed-silent")?;
-    Some(format!(
-        "warning: {}; with `bounded.min_roster: all`, the first switch to bounded mode denies requests until every listed \
-         node has answered; check `weir roster`, or run `weir mode gossip --now`",
-        sanitize(&silent.problem)
-    ))
-}
-
 /// Returns the highest urgency of the findings other than the comma-separated `codes`.
 fn urgency_without(status: &StatusView, codes: &str) -> Urgency {
     let findings = status.findings.iter();

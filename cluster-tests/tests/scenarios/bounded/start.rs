@@ -79,25 +79,29 @@ async fn a_silent_seed_is_named_until_it_is_forgotten_and_delays_no_rolling_rest
 }
 
 #[tokio::test]
-async fn a_switch_to_bounded_mode_warns_about_a_silent_seed() {
+async fn a_switch_to_bounded_mode_warns_only_while_it_waits_for_a_seed() {
     let silent = UdpSocket::bind("127.0.0.1:0").expect("a port is free");
     let address = silent.local_addr().expect("it is bound").to_string();
-    let builder = bounded_cluster_builder(HIT_LIMIT, WINDOW)
-        .sync_mode("gossip")
-        .config_yaml(CONFIG);
-    let cluster = builder.args(&["--seed", &address]).start().await;
-    let node = &cluster.nodes[0];
-    wait_until("the seed counts as silent", DEADLINE, async || {
-        let status = node.fetch_admin_json("/v1/status").await?.to_string();
-        status.contains("seed-silent").then_some(()).ok_or(status)
-    })
-    .await;
-    for (mode, is_warned) in [("bounded", true), ("gossip", false)] {
-        let output = binary::run_weir_with_admin(node.admin_address(), &["mode", mode]).await;
+    let builder = bounded_cluster_builder(HIT_LIMIT, WINDOW).sync_mode("gossip");
+    let cluster = builder
+        .config_yaml(CONFIG)
+        .args(&["--seed", &address])
+        .start()
+        .await;
+    let switch = async || {
+        let output =
+            binary::run_weir_with_admin(cluster.nodes[0].admin_address(), &["mode", "bounded"]).await;
         assert!(output.status.success(), "{output:?}");
-        let warnings = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(warnings.contains(&address), is_warned, "{warnings}");
-    }
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let warnings = switch().await;
+    assert!(
+        warnings.contains("will deny") && warnings.contains(&address),
+        "{warnings}"
+    );
+    run_weir_roster(&cluster, &["forget", &address]).await;
+    cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
+    assert!(!switch().await.contains("will deny"));
 }
 
 #[tokio::test]
