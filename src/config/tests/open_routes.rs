@@ -261,7 +261,7 @@ fn cors_rules_that_the_value_of_a_header_selects_are_reported_if_they_do_not_hol
         (
             "headers: {x-v: '2'}",
             "cors: {}",
-            Some("approves it for all sites"),
+            Some("approves preflights from all sites"),
         ),
         (
             "headers: {x-v: '2'}, methods: PUT",
@@ -269,6 +269,8 @@ fn cors_rules_that_the_value_of_a_header_selects_are_reported_if_they_do_not_hol
             Some("can also write to route `o`"),
         ),
         ("headers: {x-v: '2'}", OWN, None),
+        ("headers: {x-v: '2'}", "cors: {headers: [content-type]}", None),
+        ("headers: {accept: application/v2}", "cors: off", None),
         ("headers: {x-v: '2'}", "respond: {status: 404}", None),
         ("headers: {x-v: '2'}", "methods: POST, cors: off", None),
         ("headers: {x-v: '2'}, methods: GET", "cors: {}", None),

@@ -1,10 +1,10 @@
 //! Warns if routes with different CORS rules differ only by the value of a header, which a preflight does not show.
 
 use http::Method;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
 
 use super::Warnings;
 use super::probe::{MatchOfRoute, Prober};
+use crate::request::routing::is_script_header;
 use crate::{Config, CorsConfig, Origins, RouteConfig, ValueMatch};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
@@ -15,7 +15,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         }
         let mut matches = route.matches.iter();
         if let Some((problem, remedy)) = matches.find_map(|one| find_problem(config, &prober, (route, one))) {
-            let remedy = format!("{remedy}, or give the routes different paths or hosts");
+            let remedy = format!("{remedy}, or give the routes paths or hosts that do not overlap");
             warnings.add(&format!("routes[{index}].cors"), problem, &remedy);
         }
     }
@@ -34,7 +34,7 @@ fn find_problem(
     let header = &one
         .headers
         .iter()
-        .find(|it| it.value != ValueMatch::Present)?
+        .find(|it| it.value != ValueMatch::Present && is_script_header(&it.name))?
         .name;
     let mut methods = one.methods.iter().chain([&Method::POST]);
     let method = methods.find(|it| !it.is_safe() && one.accepts_method(it))?;
@@ -46,17 +46,18 @@ fn find_problem(
         Some(&config.routes[prober.ranking(&sample).next()?.route])
     };
     let other = route_of(method)?;
+    let allows_header = |cors: &CorsConfig| {
+        (cors.headers.as_ref()).is_none_or(|names| names.iter().any(|it| it == header || it == "*"))
+    };
     let (effect, remedy) = match answering_cors(other) {
-        Some(cors) if cors.origins == Origins::Any => (
+        Some(cors) if cors.origins == Origins::Any && allows_header(cors) => (
             format!(
-                "route `{}` approves it for all sites; this route rejects their writes, except form data without HTTPS",
+                "route `{}` approves preflights from all sites; this route rejects their writes, but gets their reads",
                 other.name
             ),
             "list the origins of that route",
         ),
         None if other.upstreams().next().is_some()
-            && header != CONTENT_TYPE
-            && header != AUTHORIZATION
             && route_of(&Method::OPTIONS).is_some_and(|it| answering_cors(it).is_none()) =>
         {
             (

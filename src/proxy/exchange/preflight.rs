@@ -11,17 +11,14 @@ use std::cell::RefCell;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION,
-    CONTENT_TYPE,
-};
+use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use weir_config::RouteConfig;
 use weir_config::request::path::RequestPath;
-use weir_config::request::routing::MatchCandidate;
+use weir_config::request::routing::{MatchCandidate, is_script_header};
 
 use super::request::context::RequestContext;
-use crate::route::policy::cors::{Cors, split_names};
+use crate::route::policy::cors::{Cors, is_form_post, split_names};
 use crate::route::{MatchInput, MatchedRoute};
 
 /// The methods for which a browser may hold a cached answer from another route.
@@ -100,7 +97,8 @@ impl<'c> Preflight<'_, 'c> {
             candidates.any(|it| {
                 it.matched().route == route.route
                     && (!it.depends_on_value(|name| names.contains(name))
-                        || cors.lists_origins() && it.depends_on_value(|name| is_selector(name, names)))
+                        || cors.lists_origins()
+                            && it.depends_on_value(|name| names.contains(name) && is_script_header(name)))
             })
         })
     }
@@ -177,7 +175,10 @@ impl<'c> Preflight<'_, 'c> {
         if allows(self.cors(matched).or(fallback.and_then(|it| self.cors(it)))) {
             return false;
         }
-        let by_headers = self.routes_by_headers(method, &headers.keys().cloned().collect(), None);
+        // Form data has needed a preflight only if a script has added a header.
+        let is_form = is_form_post(method, headers);
+        let names = headers.keys().filter(|name| !is_form || is_script_header(name));
+        let by_headers = self.routes_by_headers(method, &names.cloned().collect(), None);
         let mut routes: Vec<_> = by_headers.iter().map(|it| it.matched()).collect();
         // A route without CORS settings may be selected by a header that no script has set.
         if !routes.is_empty() && self.cors(matched).is_some() {
@@ -303,11 +304,6 @@ impl<'c> Preflight<'_, 'c> {
     fn cors(&self, matched: MatchedRoute<'_>) -> Option<&'c Cors> {
         self.context.shared().routes[matched.route].cors()
     }
-}
-
-/// Whether `name` is among `names`, and is there to select a route. Scripts send the two common headers for other reasons.
-fn is_selector(name: &HeaderName, names: &HeaderNames) -> bool {
-    names.contains(name) && name != CONTENT_TYPE && name != AUTHORIZATION
 }
 
 fn header_names(list: Option<&HeaderValue>) -> HeaderNames {

@@ -35,6 +35,28 @@ pub struct MatchCandidate {
     pub(super) written_path: Option<Box<PathMatch>>,
 }
 
+/// Returns whether a script presumably sets the header `name` to select a route, which requires a preflight. Browsers and
+/// proxies add the others, or scripts set them for other reasons.
+pub fn is_script_header(name: &HeaderName) -> bool {
+    const COMMON: [&str; 12] = [
+        "accept",
+        "accept-encoding",
+        "accept-language",
+        "authorization",
+        "content-language",
+        "content-type",
+        "cookie",
+        "host",
+        "origin",
+        "range",
+        "referer",
+        "user-agent",
+    ];
+    const COMMON_PREFIXES: [&str; 2] = ["sec-", "x-forwarded-"];
+    let name = name.as_str();
+    !COMMON.contains(&name) && !COMMON_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
 impl MatchCandidate {
     /// Returns whether the result of a condition depends on the value of a header for which `is_unknown` is true.
     pub fn depends_on_value(&self, is_unknown: impl Fn(&HeaderName) -> bool) -> bool {

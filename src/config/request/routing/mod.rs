@@ -15,7 +15,9 @@ mod host;
 mod path_trie;
 mod router;
 
-pub use candidate::{MatchCandidate, MatchInput, matches_header, matches_query, meets_conditions};
+pub use candidate::{
+    MatchCandidate, MatchInput, is_script_header, matches_header, matches_query, meets_conditions,
+};
 pub use header::{header_values, normalize_selector_value, values_of_line};
 pub use host::{RequestHost, normalize_host, without_port};
 pub use router::{MatchedRoute, Router};

@@ -194,8 +194,8 @@ pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
         && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
-/// Returns whether a request to `host` is a write from another origin, which a browser may have sent after a preflight.
-pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &str) -> bool {
+/// Returns whether the method and the content type of a request need no preflight, although it is a write.
+pub(crate) fn is_form_post(method: &Method, headers: &HeaderMap) -> bool {
     let is_form = |value: &HeaderValue| {
         let essence = value
             .as_bytes()
@@ -204,13 +204,15 @@ pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &
             .unwrap_or_default();
         (SAFELISTED_CONTENT_TYPES.iter()).any(|it| essence.trim_ascii().eq_ignore_ascii_case(it.as_bytes()))
     };
+    method == Method::POST && headers.get(CONTENT_TYPE).is_none_or(is_form)
+}
+
+/// Returns whether a request to `host` is a write from another origin, which a browser may have sent after a preflight.
+pub(crate) fn is_preflighted_write(method: &Method, headers: &HeaderMap, host: &str) -> bool {
     let is_write = match *method {
         Method::GET | Method::HEAD | Method::OPTIONS => false,
-        // Only a script in this mode can set other headers. Browsers name the mode to HTTPS and loopback addresses.
-        Method::POST => {
-            !headers.get(CONTENT_TYPE).is_none_or(is_form)
-                || headers.get("sec-fetch-mode").is_some_and(|mode| mode == "cors")
-        }
+        // Scripts can add headers only in this mode. Browsers name the mode only to HTTPS and loopback addresses.
+        _ if is_form_post(method, headers) => headers.get("sec-fetch-mode").is_none_or(|mode| mode == "cors"),
         _ => true,
     };
     let is_foreign = |origin: &HeaderValue| {

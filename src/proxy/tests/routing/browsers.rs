@@ -192,6 +192,7 @@ async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_wr
 - {name: old, upstream: up, headers: {x-v: '1'}, cors: {origins: 'http://own', methods: [GET], headers: [x-v]}}
 - {name: new, upstream: up, headers: {x-v: '2'}, cors: {origins: 'http://own', methods: [PUT], headers: [x-v, x-new]}}
 - {name: partner, upstream: up, headers: {x-v: partner}, cors: {origins: 'http://partner', credentials: true}}
+- {name: grpc, upstream: up, headers: {content-type: application/grpc-web}, cors: {origins: 'http://grpc'}}
 - {name: canary, upstream: up, headers: {x-canary: 'yes'}}
 - {name: public, upstream: up, path: /public, cors: {}}
 - {name: rest, upstream: up, cors: {origins: 'http://other'}}";
@@ -222,19 +223,16 @@ async fn the_route_that_approves_the_most_answers_and_no_other_route_gets_the_wr
             403,
         ),
         ("POST /", "partner", "x-v: junk\r\nsec-fetch-mode: cors", 403),
-        ("POST /", "partner", "x-v: junk\r\nsec-fetch-mode: navigate", 200),
+        ("POST /", "partner", "x-v: junk\r\ncontent-type: text/plain", 403),
+        ("POST /", "grpc", "content-type: application/json", 403),
         // No preflight for another route has let these through.
+        ("POST /", "partner", "x-v: junk\r\nsec-fetch-mode: navigate", 200),
         ("PUT /", "a", "x-v: 2", 200),
         ("PUT /", "own", "x-v: junk\r\nsec-fetch-site: same-origin", 200),
         ("PUT /", "third", "x-v: 2", 200),
         ("PUT /", "other", "x-canary: yes", 200),
         ("GET /", "partner", "x-v: junk", 200),
-        (
-            "POST /",
-            "partner",
-            "x-v: junk\r\ncontent-type: text/plain; charset=utf-8",
-            200,
-        ),
+        ("POST /", "grpc", "content-type: text/plain; charset=utf-8", 200),
         ("DELETE /public", "partner", "x-v: junk\r\ncookie: a=1", 200),
     ] {
         let request =
