@@ -7,9 +7,7 @@
 //! that approves it answers, and the answer is not cached if another one is stricter. A write that then reaches a route which
 //! does not allow it is rejected, unless that route leaves CORS to its upstream.
 
-use std::cell::RefCell;
 use std::collections::HashSet;
-use std::rc::Rc;
 
 use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -22,7 +20,7 @@ use crate::route::policy::cors::{Cors, is_form_post, split_names};
 use crate::route::{MatchInput, MatchedRoute};
 
 /// The methods for which a browser may hold a cached answer from another route.
-const COMMON_METHODS: [Method; 6] = [
+static COMMON_METHODS: [Method; 6] = [
     Method::GET,
     Method::HEAD,
     Method::POST,
@@ -33,27 +31,49 @@ const COMMON_METHODS: [Method; 6] = [
 
 type HeaderNames = HashSet<HeaderName, foldhash::fast::RandomState>;
 
-/// The routes that requests with one method can reach, depending on the values of some headers.
+/// The routes that requests can reach, depending on the values of some headers.
 struct PossibleRoutes<'c> {
+    /// The methods that have these routes.
+    methods: Vec<Method>,
+    /// Whether no route lists those methods.
+    is_for_unlisted_methods: bool,
     by_headers: Vec<&'c MatchCandidate>,
     /// The route for all other values.
     without_headers: Option<MatchedRoute<'c>>,
+    /// Those that allow the origin and the headers of the preflight, first with credentials and then without.
+    approving: Vec<MatchedRoute<'c>>,
 }
 
 /// A preflight, or the request that follows one.
 pub(super) struct Preflight<'r, 'c> {
-    pub(super) context: &'r RequestContext<'c>,
-    pub(super) path: &'r RequestPath<'r>,
-    pub(super) request: &'r MatchInput<'r>,
+    context: &'r RequestContext<'c>,
+    path: &'r RequestPath<'r>,
+    request: &'r MatchInput<'r>,
+    /// The results of the searches so far, each of which can visit hundreds of routes.
+    found: Vec<PossibleRoutes<'c>>,
 }
 
-impl<'c> Preflight<'_, 'c> {
+impl<'r, 'c> Preflight<'r, 'c> {
+    #[inline]
+    pub(super) fn new(
+        context: &'r RequestContext<'c>,
+        path: &'r RequestPath<'r>,
+        request: &'r MatchInput<'r>,
+    ) -> Self {
+        Self {
+            context,
+            path,
+            request,
+            found: Vec::new(),
+        }
+    }
+
     /// Returns the route of the request with the `announced` method, if the preflight belongs to that route.
     ///
     /// That route must answer the preflight itself, and yields to one that lists OPTIONS. A preflight needs no credentials and can
     /// have a body, so only a route that matches OPTIONS may forward it.
     #[cold]
-    pub(super) fn answering_route(&self, announced: &Method) -> Option<MatchedRoute<'c>> {
+    pub(super) fn answering_route(&mut self, announced: &Method) -> Option<MatchedRoute<'c>> {
         let method = &Method::OPTIONS;
         let lists_options = |own| {
             self.config(own)
@@ -61,15 +81,16 @@ impl<'c> Preflight<'_, 'c> {
                 .iter()
                 .any(|it| it.methods.contains(method))
         };
-        if self.context.is_forward_auth || self.route_without_headers(method).is_some_and(lists_options) {
+        let options = self.route_without_headers(method);
+        if self.context.is_forward_auth || options.is_some_and(lists_options) {
             return None;
         }
         let requested = self.requested_headers();
-        let possible = self.routes_of(announced, &requested, None);
-        let by_headers = self.route_by_headers(&possible, announced, &requested, None);
-        let by_headers = by_headers.filter(|route| {
-            !self.is_left_to_upstream(announced)
-                || self.answers_before_upstream(*route, announced, &requested)
+        self.search([announced], &requested, None);
+        let possible = self.routes_of(announced)?;
+        let by_headers = self.route_by_headers(possible, announced, None).filter(|route| {
+            !self.is_left_to_upstream(options, possible.without_headers)
+                || self.answers_before_upstream(*route, possible, announced, &requested)
         });
         let mut routes = by_headers.into_iter().chain(possible.without_headers);
         routes.find(|route| self.answers_preflights(*route))
@@ -80,21 +101,31 @@ impl<'c> Preflight<'_, 'c> {
         cors.is_some_and(|cors| !cors.preflight_continue)
     }
 
-    /// Whether a preflight for `method` is forwarded, unless its headers select a route. The upstream may have its own CORS rules.
-    fn is_left_to_upstream(&self, method: &Method) -> bool {
-        let answers = |method| Some(self.answers_preflights(self.route_without_headers(method)?));
-        answers(&Method::OPTIONS) == Some(false) && answers(method) != Some(true)
+    /// Whether a preflight is forwarded, unless its headers select a route. The upstream may have its own CORS rules. The arguments
+    /// are the routes of OPTIONS and of the announced method.
+    fn is_left_to_upstream(
+        &self,
+        options: Option<MatchedRoute<'_>>,
+        announced: Option<MatchedRoute<'_>>,
+    ) -> bool {
+        options.is_some_and(|it| !self.answers_preflights(it))
+            && !announced.is_some_and(|it| self.answers_preflights(it))
     }
 
     /// Whether `route`, which the headers `names` can select, takes a preflight from the upstream. It must approve it. If other
     /// values lead to the upstream, it must also list the origin, and match on a header that is there to select it.
-    fn answers_before_upstream(&self, route: MatchedRoute<'_>, method: &Method, names: &HeaderNames) -> bool {
+    fn answers_before_upstream(
+        &self,
+        route: MatchedRoute<'_>,
+        routes: &PossibleRoutes<'c>,
+        method: &Method,
+        names: &HeaderNames,
+    ) -> bool {
         let approving = self
             .cors(route)
-            .filter(|cors| cors.approves(method, self.request.headers));
+            .filter(|cors| cors.allows_method(method) && cors.approves(self.request.headers));
         approving.is_some_and(|cors| {
-            let mut candidates = self.routes_by_headers(method, names, None).into_iter();
-            candidates.any(|it| {
+            routes.by_headers.iter().any(|it| {
                 it.matched().route == route.route
                     && (!it.depends_on_value(|name| names.contains(name))
                         || cors.lists_origins()
@@ -105,57 +136,52 @@ impl<'c> Preflight<'_, 'c> {
 
     /// Returns the response headers of the route at `index`, which has the settings `cors`.
     #[cold]
-    pub(super) fn answer(&self, index: usize, cors: &Cors, announced: Option<&Method>) -> HeaderMap {
+    pub(super) fn answer(mut self, index: usize, cors: &Cors, announced: Option<&Method>) -> HeaderMap {
         let fallback = self.answers_for_others(index).then_some(cors);
+        if fallback.is_some() {
+            self.found.clear();
+        }
         let requested = self.requested_headers();
-        // Each search can visit hundreds of routes, and most methods are needed several times.
-        let known = RefCell::new(Vec::<(Method, Rc<PossibleRoutes<'c>>)>::new());
-        let routes_of = |method: &Method| {
-            let mut known = known.borrow_mut();
-            let position = known.iter().position(|(it, _)| it == method).unwrap_or_else(|| {
-                known.push((
-                    method.clone(),
-                    self.routes_of(method, &requested, fallback).into(),
-                ));
-                known.len() - 1
-            });
-            Rc::clone(&known[position].1)
-        };
-        let refusing_route = |method: &Method, answering: &Cors| {
-            let routes = routes_of(method);
-            let route = self.route_by_headers(&routes, method, &requested, fallback);
-            let route = route.or(routes.without_headers);
-            route.filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, method))
-        };
-        let refusing = announced.and_then(|method| refusing_route(method, cors));
+        self.search(announced, &requested, fallback);
+        let refusing = announced.and_then(|method| self.refusing_route(method, cors, fallback));
         let Some(cors) = refusing.map_or(Some(cors), |route| self.cors(route).or(fallback)) else {
             return HeaderMap::new();
         };
+        let methods = || COMMON_METHODS.iter().chain(cors.methods()).chain(announced);
+        self.search(methods(), &requested, fallback);
         let mut headers = cors.preflight_headers(self.request.headers, |method| {
-            refusing_route(method, cors).is_none()
+            self.refusing_route(method, cors, fallback).is_none()
         });
-        let allowed = header_names(headers.get(ACCESS_CONTROL_ALLOW_HEADERS));
-        let others = cors
-            .methods()
-            .iter()
-            .chain(announced)
-            .filter(|it| !COMMON_METHODS.contains(it));
-        let mut methods = COMMON_METHODS.into_iter().chain(others.cloned());
+        let Some(allowed) = headers.get(ACCESS_CONTROL_ALLOW_HEADERS) else {
+            return headers;
+        };
         // POST needs no listing, so a cached answer would let it through with these headers, such as `Content-Type`.
-        if headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
-            && (refusing_route(&Method::POST, cors)
-                .is_some_and(|route| self.config(route).upstreams().next().is_some())
-                || methods.any(|method| {
-                    let routes = match allowed == requested {
-                        true => routes_of(&method),
-                        false => self.routes_of(&method, &allowed, fallback).into(),
-                    };
-                    self.can_select_stricter_route(&routes, &method, cors, fallback)
-                }))
+        let refusing = self.refusing_route(&Method::POST, cors, fallback);
+        let allowed = header_names(Some(allowed));
+        if allowed != requested {
+            self.found.clear();
+            self.search(methods(), &allowed, fallback);
+        }
+        if refusing.is_some_and(|route| self.config(route).upstreams().next().is_some())
+            || (self.found.iter()).any(|routes| self.can_select_stricter_route(routes, cors, fallback))
         {
             headers.insert(ACCESS_CONTROL_MAX_AGE, 0_u32.into());
         }
         headers
+    }
+
+    /// Returns the route that a request with `method` is assumed to take, if it allows less than `answering`.
+    fn refusing_route(
+        &self,
+        method: &Method,
+        answering: &Cors,
+        fallback: Option<&Cors>,
+    ) -> Option<MatchedRoute<'c>> {
+        let routes = self.routes_of(method)?;
+        let route = self
+            .route_by_headers(routes, method, fallback)
+            .or(routes.without_headers);
+        route.filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, &[method]))
     }
 
     /// Returns whether an actual request has reached the route `matched`, which does not allow it, although another value of a
@@ -164,13 +190,15 @@ impl<'c> Preflight<'_, 'c> {
     pub(super) fn was_approved_for_other_route(&self, matched: MatchedRoute<'_>) -> bool {
         let (method, headers) = (self.request.method, self.request.headers);
         let allows = |cors: Option<&Cors>| cors.is_some_and(|it| it.allows_request(method, headers));
-        if self.context.is_forward_auth
-            || allows(self.cors(matched))
-            || !self.answers_preflights(matched) && self.is_left_to_upstream(method)
-        {
+        if self.context.is_forward_auth || allows(self.cors(matched)) {
             return false;
         }
         let options = self.route_without_headers(&Method::OPTIONS);
+        if !self.answers_preflights(matched)
+            && self.is_left_to_upstream(options, self.route_without_headers(method))
+        {
+            return false;
+        }
         let fallback = options.filter(|it| self.answers_for_others(it.route));
         if allows(self.cors(matched).or(fallback.and_then(|it| self.cors(it)))) {
             return false;
@@ -197,56 +225,101 @@ impl<'c> Preflight<'_, 'c> {
         conditions.all(|it| it.methods[..] == [Method::OPTIONS])
     }
 
-    /// Returns whether headers choose among several `routes` for `method`, of which one allows less than `answering`.
+    /// Returns whether headers choose among several `routes`, of which one allows less than `answering`.
     fn can_select_stricter_route(
         &self,
         routes: &PossibleRoutes<'c>,
-        method: &Method,
         answering: &Cors,
         fallback: Option<&Cors>,
     ) -> bool {
+        if routes.by_headers.is_empty() {
+            return false;
+        }
         let settings = || {
             let by_headers = routes.by_headers.iter().map(|it| it.matched());
             (by_headers.chain(routes.without_headers)).map(|route| self.cors(route).or(fallback))
         };
-        !routes.by_headers.is_empty()
-            && (settings().flatten().chain([answering])).any(|cors| cors.allows_method(method))
-            && settings().any(|cors| self.is_stricter(cors, answering, method))
+        let is_allowed = |method: &&Method| {
+            answering.allows_method(method) || settings().flatten().any(|cors| cors.allows_method(method))
+        };
+        let methods = Vec::from_iter(routes.methods.iter().filter(is_allowed));
+        !methods.is_empty() && settings().any(|cors| self.is_stricter(cors, answering, &methods))
     }
 
-    fn is_stricter(&self, cors: Option<&Cors>, answering: &Cors, method: &Method) -> bool {
-        !cors.is_some_and(|cors| cors.allows_as_much_as(answering, method, self.request.headers))
+    fn is_stricter(&self, cors: Option<&Cors>, answering: &Cors, methods: &[&Method]) -> bool {
+        !cors.is_some_and(|cors| cors.allows_as_much_as(answering, methods, self.request.headers))
     }
 
-    /// Returns the route that a request with the headers `names` is assumed to take, if their values matter: the first that
-    /// approves it, preferably with credentials.
+    /// Returns the route that a request is assumed to take, if the values of its headers matter: the first that approves it,
+    /// preferably with credentials.
     fn route_by_headers(
         &self,
         routes: &PossibleRoutes<'c>,
         method: &Method,
-        names: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> Option<MatchedRoute<'c>> {
         let first = routes.by_headers.first()?.matched();
-        let rest = routes.without_headers.filter(|_| {
-            (routes.by_headers.iter()).all(|it| it.depends_on_value(|name| names.contains(name)))
-        });
-        let candidates = || routes.by_headers.iter().map(|it| it.matched()).chain(rest);
-        let find = |needs_credentials: bool| {
-            candidates().find(|route| {
-                self.cors(*route).or(fallback).is_some_and(|cors| {
-                    (cors.allows_credentials() || !needs_credentials)
-                        && cors.approves(method, self.request.headers)
-                })
-            })
+        let allows = |route: &MatchedRoute<'_>| {
+            self.cors(*route)
+                .or(fallback)
+                .is_some_and(|it| it.allows_method(method))
         };
-        find(true).or_else(|| find(false)).or(Some(first))
+        routes.approving.iter().copied().find(allows).or(Some(first))
     }
 
-    fn routes_of(&self, method: &Method, names: &HeaderNames, fallback: Option<&Cors>) -> PossibleRoutes<'c> {
-        PossibleRoutes {
-            by_headers: self.routes_by_headers(method, names, fallback),
-            without_headers: self.route_without_headers(method),
+    /// Returns the result of an earlier [`Preflight::search`] for `method`.
+    fn routes_of(&self, method: &Method) -> Option<&PossibleRoutes<'c>> {
+        self.found.iter().find(|it| it.methods.contains(method))
+    }
+
+    /// Finds the routes of requests with `methods` and the headers `names`. Methods that no route lists share one search.
+    fn search<'m>(
+        &mut self,
+        methods: impl IntoIterator<Item = &'m Method>,
+        names: &HeaderNames,
+        fallback: Option<&Cors>,
+    ) {
+        let shared = self.context.shared();
+        for method in methods {
+            if self.routes_of(method).is_some() {
+                continue;
+            }
+            let lookup = MatchInput {
+                method,
+                ..*self.request
+            };
+            // Other readings of the path can have routes that list the method.
+            let is_unlisted = !shared.paths.may_have_readings(self.path)
+                && !shared.route_table().router.lists_method(&lookup);
+            if let Some(routes) = self
+                .found
+                .iter_mut()
+                .find(|it| is_unlisted && it.is_for_unlisted_methods)
+            {
+                routes.methods.push(method.clone());
+                continue;
+            }
+            let by_headers = self.routes_by_headers(method, names, fallback);
+            let without_headers = self.route_of(&lookup);
+            let rest = without_headers.filter(|_| {
+                !by_headers.is_empty()
+                    && by_headers
+                        .iter()
+                        .all(|it| it.depends_on_value(|name| names.contains(name)))
+            });
+            let cors = |route: &MatchedRoute<'_>| self.cors(*route).or(fallback);
+            let routes = by_headers.iter().map(|it| it.matched()).chain(rest);
+            let (mut approving, without_credentials): (Vec<_>, Vec<_>) = routes
+                .filter(|route| cors(route).is_some_and(|it| it.approves(self.request.headers)))
+                .partition(|route| cors(route).is_some_and(Cors::allows_credentials));
+            approving.extend(without_credentials);
+            self.found.push(PossibleRoutes {
+                methods: vec![method.clone()],
+                is_for_unlisted_methods: is_unlisted,
+                by_headers,
+                without_headers,
+                approving,
+            });
         }
     }
 

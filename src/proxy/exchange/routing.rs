@@ -67,11 +67,7 @@ pub(super) fn route<'r, 'c>(
         scheme,
     };
     let requested = requested_method(request.method(), request.headers());
-    let preflight = Preflight {
-        context,
-        path: &path,
-        request: &lookup,
-    };
+    let mut preflight = Preflight::new(context, &path, &lookup);
     let found = if let Some(hit) = requested
         .as_ref()
         .and_then(|method| preflight.answering_route(method))

@@ -237,6 +237,12 @@ impl Router {
         found.into_inner()
     }
 
+    /// Returns whether a match that `request` could have lists its method. All methods without such a match have the same routes.
+    pub fn lists_method(&self, request: &MatchInput<'_>) -> bool {
+        let lists = |index: usize| self.candidates[index].conditions.methods.contains(request.method);
+        self.find_first(request, lists).is_some()
+    }
+
     /// Offers `is_match` the index of each match for the listener, host and path of `request`, in order of precedence.
     #[inline]
     fn find_first(

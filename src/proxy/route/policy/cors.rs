@@ -85,11 +85,9 @@ impl Cors {
         self.config.credentials && self.lists_origins()
     }
 
-    /// Returns whether these settings allow the origin and the headers that the `preflight` names, with `method`.
-    pub(crate) fn approves(&self, method: &Method, preflight: &HeaderMap) -> bool {
-        self.allows_origin(preflight)
-            && self.allows_method(method)
-            && self.allows_headers(preflight.get(ACCESS_CONTROL_REQUEST_HEADERS))
+    /// Returns whether these settings allow the origin and the headers that the `preflight` names.
+    pub(crate) fn approves(&self, preflight: &HeaderMap) -> bool {
+        self.allows_origin(preflight) && self.allows_headers(preflight.get(ACCESS_CONTROL_REQUEST_HEADERS))
     }
 
     /// Returns whether these settings allow the origin, the method and the cookies of an actual `request`.
@@ -113,15 +111,15 @@ impl Cors {
         &self.config.methods
     }
 
-    /// Returns whether these settings allow `method` wherever the answer of `other` to the preflight `request` would.
-    pub(crate) fn allows_as_much_as(&self, other: &Self, method: &Method, request: &HeaderMap) -> bool {
+    /// Returns whether these settings allow `methods` wherever the answer of `other` to the preflight `request` would.
+    pub(crate) fn allows_as_much_as(&self, other: &Self, methods: &[&Method], request: &HeaderMap) -> bool {
         let granted = other
             .allowed_headers
             .as_ref()
             .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
         !other.allows_origin(request)
             || (self.allows_origin(request)
-                && self.allows_method(method)
+                && methods.iter().all(|method| self.allows_method(method))
                 && self.allows_headers(granted)
                 && (self.allows_credentials() || !other.allows_credentials()))
     }

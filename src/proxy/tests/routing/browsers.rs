@@ -169,9 +169,14 @@ async fn a_preflight_is_answered_for_the_route_that_its_headers_select() {
         (&[&by_type, &open], "other", "PUT", "content-type", Some("0")),
     ] {
         let routes: String = routes.iter().map(|route| route.as_str()).collect();
-        let yaml = format!("routing: {{tolerant_upstreams: true}}\nroutes: [{routes}]");
-        let gateway = Gateway::start(upstream.address, &yaml);
-        for path in ["/items", "/items;a", "/Items/"] {
+        for (is_tolerant, path) in [
+            (false, "/items"),
+            (true, "/items"),
+            (true, "/items;a"),
+            (true, "/Items/"),
+        ] {
+            let yaml = format!("routing: {{tolerant_upstreams: {is_tolerant}}}\nroutes: [{routes}]");
+            let gateway = Gateway::start(upstream.address, &yaml);
             let request = format!(
                 "OPTIONS {path} HTTP/1.1\r\nHost: a\r\nOrigin: http://{origin}\r\n\
                  Access-Control-Request-Method: {method}\r\nAccess-Control-Request-Headers: {headers}\r\n\r\n"
