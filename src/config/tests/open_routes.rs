@@ -288,3 +288,18 @@ fn cors_rules_that_the_value_of_a_header_selects_are_reported_if_they_do_not_hol
         assert!(expected.is_none_or(|it| found[0].contains(it)), "{found:?}");
     }
 }
+
+#[test]
+fn a_search_for_shared_preflights_says_where_it_stopped() {
+    let routes = (0..300).map(|index| {
+        format!(
+            "{{name: r{index}, path_regex: '/[ab]*a[ab]{{24}}', headers: {{x-v: v{index}}}, \
+             cors: {{origins: 'https://own.example'}}, respond: {{status: 200}}}}"
+        )
+    });
+    let found = collect_warnings(&format!("routes: [{}]", Vec::from_iter(routes).join(", ")));
+    let stops = found
+        .iter()
+        .filter(|it| it.contains("later routes are not checked"));
+    assert_eq!(stops.count(), 1, "{found:?}");
+}

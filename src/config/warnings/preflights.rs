@@ -14,9 +14,17 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             continue;
         }
         let mut matches = route.matches.iter();
+        let key = format!("routes[{index}].cors");
         if let Some((problem, remedy)) = matches.find_map(|one| find_problem(config, &prober, (route, one))) {
             let remedy = format!("{remedy}, or give the routes paths or hosts that do not overlap");
-            warnings.add(&format!("routes[{index}].cors"), problem, &remedy);
+            warnings.add(&key, problem, &remedy);
+        } else if prober.is_exhausted() {
+            let problem = "the search for routes that share preflights stopped here, so this and later routes are not checked";
+            return warnings.add(
+                &key,
+                problem,
+                "simplify the regular expressions of routes that match on a header",
+            );
         }
     }
 }
