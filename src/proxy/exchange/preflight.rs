@@ -7,16 +7,14 @@
 //! that approves it answers, and the answer is not cached if another one is stricter. A write that then reaches a route which
 //! does not allow it is rejected, unless that route leaves CORS to its upstream.
 
-use std::collections::HashSet;
-
 use http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS};
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::{HeaderMap, HeaderName, Method};
 use weir_config::RouteConfig;
 use weir_config::request::path::RequestPath;
 use weir_config::request::routing::{MatchCandidate, is_script_header};
 
 use super::request::context::RequestContext;
-use crate::route::policy::cors::{Cors, is_form_post, split_names};
+use crate::route::policy::cors::{Cors, HeaderNames, header_names, is_form_post};
 use crate::route::{MatchInput, MatchedRoute};
 
 /// The methods for which a browser may hold a cached answer from another route.
@@ -29,8 +27,6 @@ static COMMON_METHODS: [Method; 6] = [
     Method::DELETE,
 ];
 
-type HeaderNames = HashSet<HeaderName, foldhash::fast::RandomState>;
-
 /// The routes that requests can reach, depending on the values of some headers.
 struct PossibleRoutes<'c> {
     /// The methods that have these routes.
@@ -40,7 +36,7 @@ struct PossibleRoutes<'c> {
     by_headers: Vec<&'c MatchCandidate>,
     /// The route for all other values.
     without_headers: Option<MatchedRoute<'c>>,
-    /// Those that allow the origin and the headers of the preflight, first with credentials and then without.
+    /// Those that allow the origin and the names of the headers, first with credentials and then without.
     approving: Vec<MatchedRoute<'c>>,
 }
 
@@ -123,7 +119,7 @@ impl<'r, 'c> Preflight<'r, 'c> {
     ) -> bool {
         let approving = self
             .cors(route)
-            .filter(|cors| cors.allows_method(method) && cors.approves(self.request.headers));
+            .filter(|cors| cors.allows_method(method) && cors.approves(self.request.headers, names));
         approving.is_some_and(|cors| {
             routes.by_headers.iter().any(|it| {
                 it.matched().route == route.route
@@ -143,27 +139,28 @@ impl<'r, 'c> Preflight<'r, 'c> {
         }
         let requested = self.requested_headers();
         self.search(announced, &requested, fallback);
-        let refusing = announced.and_then(|method| self.refusing_route(method, cors, fallback));
+        let refusing = announced.and_then(|method| self.refusing_route(method, cors, &requested, fallback));
         let Some(cors) = refusing.map_or(Some(cors), |route| self.cors(route).or(fallback)) else {
             return HeaderMap::new();
         };
         let methods = || COMMON_METHODS.iter().chain(cors.methods()).chain(announced);
         self.search(methods(), &requested, fallback);
         let mut headers = cors.preflight_headers(self.request.headers, |method| {
-            self.refusing_route(method, cors, fallback).is_none()
+            self.refusing_route(method, cors, &requested, fallback).is_none()
         });
         let Some(allowed) = headers.get(ACCESS_CONTROL_ALLOW_HEADERS) else {
             return headers;
         };
         // POST needs no listing, so a cached answer would let it through with these headers, such as `Content-Type`.
-        let refusing = self.refusing_route(&Method::POST, cors, fallback);
+        let refusing = self.refusing_route(&Method::POST, cors, &requested, fallback);
         let allowed = header_names(Some(allowed));
         if allowed != requested {
             self.found.clear();
             self.search(methods(), &allowed, fallback);
         }
         if refusing.is_some_and(|route| self.config(route).upstreams().next().is_some())
-            || (self.found.iter()).any(|routes| self.can_select_stricter_route(routes, cors, fallback))
+            || (self.found.iter())
+                .any(|routes| self.can_select_stricter_route(routes, cors, &requested, fallback))
         {
             headers.insert(ACCESS_CONTROL_MAX_AGE, 0_u32.into());
         }
@@ -175,13 +172,15 @@ impl<'r, 'c> Preflight<'r, 'c> {
         &self,
         method: &Method,
         answering: &Cors,
+        requested: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> Option<MatchedRoute<'c>> {
         let routes = self.routes_of(method)?;
         let route = self
             .route_by_headers(routes, method, fallback)
             .or(routes.without_headers);
-        route.filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, &[method]))
+        route
+            .filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, &[method], requested))
     }
 
     /// Returns whether an actual request has reached the route `matched`, which does not allow it, although another value of a
@@ -230,6 +229,7 @@ impl<'r, 'c> Preflight<'r, 'c> {
         &self,
         routes: &PossibleRoutes<'c>,
         answering: &Cors,
+        requested: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> bool {
         if routes.by_headers.is_empty() {
@@ -243,11 +243,17 @@ impl<'r, 'c> Preflight<'r, 'c> {
             answering.allows_method(method) || settings().flatten().any(|cors| cors.allows_method(method))
         };
         let methods = Vec::from_iter(routes.methods.iter().filter(is_allowed));
-        !methods.is_empty() && settings().any(|cors| self.is_stricter(cors, answering, &methods))
+        !methods.is_empty() && settings().any(|cors| self.is_stricter(cors, answering, &methods, requested))
     }
 
-    fn is_stricter(&self, cors: Option<&Cors>, answering: &Cors, methods: &[&Method]) -> bool {
-        !cors.is_some_and(|cors| cors.allows_as_much_as(answering, methods, self.request.headers))
+    fn is_stricter(
+        &self,
+        cors: Option<&Cors>,
+        answering: &Cors,
+        methods: &[&Method],
+        requested: &HeaderNames,
+    ) -> bool {
+        !cors.is_some_and(|cors| cors.allows_as_much_as(answering, methods, self.request.headers, requested))
     }
 
     /// Returns the route that a request is assumed to take, if the values of its headers matter: the first that approves it,
@@ -310,7 +316,7 @@ impl<'r, 'c> Preflight<'r, 'c> {
             let cors = |route: &MatchedRoute<'_>| self.cors(*route).or(fallback);
             let routes = by_headers.iter().map(|it| it.matched()).chain(rest);
             let (mut approving, without_credentials): (Vec<_>, Vec<_>) = routes
-                .filter(|route| cors(route).is_some_and(|it| it.approves(self.request.headers)))
+                .filter(|route| cors(route).is_some_and(|it| it.approves(self.request.headers, names)))
                 .partition(|route| cors(route).is_some_and(Cors::allows_credentials));
             approving.extend(without_credentials);
             self.found.push(PossibleRoutes {
@@ -377,11 +383,4 @@ impl<'r, 'c> Preflight<'r, 'c> {
     fn cors(&self, matched: MatchedRoute<'_>) -> Option<&'c Cors> {
         self.context.shared().routes[matched.route].cors()
     }
-}
-
-fn header_names(list: Option<&HeaderValue>) -> HeaderNames {
-    let names = list.into_iter().flat_map(split_names);
-    names
-        .filter_map(|name| HeaderName::from_bytes(name).ok())
-        .collect()
 }

@@ -1,7 +1,7 @@
 //! The CORS protocol of the Fetch standard, with the options and responses of Kong's `cors` plugin. Unlike Kong, it never
 //! reflects an origin together with credentials unless the configuration lists that origin.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
@@ -23,6 +23,8 @@ const SAFELISTED_CONTENT_TYPES: [&str; 3] = [
     "multipart/form-data",
     "text/plain",
 ];
+
+pub(crate) type HeaderNames = HashSet<HeaderName, foldhash::fast::RandomState>;
 
 /// The CORS settings of a route, with the request-independent header values precomputed.
 pub(crate) struct Cors {
@@ -85,9 +87,9 @@ impl Cors {
         self.config.credentials && self.lists_origins()
     }
 
-    /// Returns whether these settings allow the origin and the headers that the `preflight` names.
-    pub(crate) fn approves(&self, preflight: &HeaderMap) -> bool {
-        self.allows_origin(preflight) && self.allows_headers(preflight.get(ACCESS_CONTROL_REQUEST_HEADERS))
+    /// Returns whether these settings allow the origin of `preflight`, and the headers `names`.
+    pub(crate) fn approves(&self, preflight: &HeaderMap, names: &HeaderNames) -> bool {
+        self.allows_origin(preflight) && self.allows_headers(names)
     }
 
     /// Returns whether these settings allow the origin, the method and the cookies of an actual `request`.
@@ -97,13 +99,13 @@ impl Cors {
             && (self.allows_credentials() || !request.contains_key(COOKIE))
     }
 
-    fn allows_headers(&self, names: Option<&HeaderValue>) -> bool {
-        self.allowed_headers
-            .as_ref()
-            .zip(names)
-            .is_none_or(|(own, names)| {
-                split_names(names).all(|name| split_names(own).any(|it| it.eq_ignore_ascii_case(name)))
-            })
+    /// Returns `None` if any header is allowed.
+    fn listed_headers(&self) -> Option<&[HeaderName]> {
+        self.allowed_headers.as_ref().and(self.config.headers.as_deref())
+    }
+
+    fn allows_headers<'n>(&self, names: impl IntoIterator<Item = &'n HeaderName>) -> bool {
+        (self.listed_headers()).is_none_or(|own| names.into_iter().all(|name| own.contains(name)))
     }
 
     /// Returns the methods that the settings name.
@@ -111,16 +113,22 @@ impl Cors {
         &self.config.methods
     }
 
-    /// Returns whether these settings allow `methods` wherever the answer of `other` to the preflight `request` would.
-    pub(crate) fn allows_as_much_as(&self, other: &Self, methods: &[&Method], request: &HeaderMap) -> bool {
-        let granted = other
-            .allowed_headers
-            .as_ref()
-            .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
+    /// Returns whether these settings allow `methods` wherever the answer of `other` would, to a preflight `request` for the headers
+    /// `names`.
+    pub(crate) fn allows_as_much_as(
+        &self,
+        other: &Self,
+        methods: &[&Method],
+        request: &HeaderMap,
+        names: &HeaderNames,
+    ) -> bool {
         !other.allows_origin(request)
             || (self.allows_origin(request)
                 && methods.iter().all(|method| self.allows_method(method))
-                && self.allows_headers(granted)
+                && match other.listed_headers() {
+                    Some(granted) => self.listed_headers() == Some(granted) || self.allows_headers(granted),
+                    None => self.allows_headers(names),
+                }
                 && (self.allows_credentials() || !other.allows_credentials()))
     }
 
@@ -255,9 +263,14 @@ fn matches_origin(condition: &OriginMatch, origin: &HeaderValue) -> bool {
     }
 }
 
-pub(crate) fn split_names(list: &HeaderValue) -> impl Iterator<Item = &[u8]> {
-    let names = list.as_bytes().split(|byte| *byte == b',');
-    names.map(<[u8]>::trim_ascii).filter(|name| !name.is_empty())
+/// Returns the valid names of a comma-separated `list`. A client can repeat a name thousands of times.
+pub(crate) fn header_names(list: Option<&HeaderValue>) -> HeaderNames {
+    let names = list
+        .into_iter()
+        .flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
+    names
+        .filter_map(|name| HeaderName::from_bytes(name.trim_ascii()).ok())
+        .collect()
 }
 
 fn join_names<'t>(texts: impl Iterator<Item = &'t str>) -> HeaderValue {
