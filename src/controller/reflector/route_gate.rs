@@ -47,7 +47,7 @@ pub(super) struct RouteGate {
 /// Two batches, each of which applies as a whole, and so at most two versions of an object.
 #[derive(Default)]
 struct Queue {
-    /// The batch that applies next. It takes no new changes, so that a stream of them cannot delay it.
+    /// The batch that applies next. New changes join the other one, so that a stream of them cannot delay it.
     front: Option<Batch>,
     back: Option<Batch>,
 }
@@ -262,9 +262,7 @@ impl RouteGate {
             }
             let front = front.get_or_insert_with(|| back.take().unwrap_or_default());
             // A list does not tell whether a policy changed before the front batch or after the back one, so both must apply with it.
-            if let Some(back) =
-                back.take_if(|back| has_lists(front) && (back.has_policy() || has_lists(back)))
-            {
+            if let Some(back) = back.take_if(|back| has_lists(front) && back.has_policy()) {
                 front.append(back);
             }
             if has_lists(front) {

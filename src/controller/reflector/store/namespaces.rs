@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use weir_kubernetes::{Dependencies, Kind, Manifest, Overtaken};
 
 use super::Store;
-use super::relations::Relations;
+use super::relations::{Plan, Relations};
 use crate::reflector::reference_tracker::ObjectKey;
 use crate::reflector::route_gate::Ticket;
 use crate::reflector::source::WatchSource;
@@ -19,10 +19,22 @@ impl Store {
         &mut self,
         now: Instant,
         timeout: Duration,
-        request_list: impl FnMut(&WatchSource, Ticket),
+        mut request_list: impl FnMut(&WatchSource, Ticket),
     ) {
-        let listed = self.route_gate.advance(now, request_list);
-        let plan = Relations::new(self).plan(&listed, |since| since + timeout <= now);
+        loop {
+            let listed = self.route_gate.advance(now, &mut request_list);
+            let plan = Relations::new(self, &listed, &|since| since + timeout <= now).plan();
+            if plan.released.is_empty() && plan.joined.is_empty() {
+                break;
+            }
+            self.follow(plan);
+        }
+        self.queued_initial_objects
+            .retain(|key| self.route_gate.get(key).is_some());
+        self.publish_overtaking();
+    }
+
+    fn follow(&mut self, plan: Plan) {
         for (namespace, (other, position), effect) in plan.overtaken {
             let batch = self.route_gate.batch_mut(&other, position);
             if let Some(batch) = batch.filter(|_| plan.released.contains(&namespace)) {
@@ -38,9 +50,6 @@ impl Store {
                 self.set(key, object);
             }
         }
-        self.queued_initial_objects
-            .retain(|key| self.route_gate.get(key).is_some());
-        self.publish_overtaking();
     }
 
     /// Tells the translation which namespaces are overtaken.

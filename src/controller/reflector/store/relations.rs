@@ -19,15 +19,21 @@ use crate::reflector::route_gate::{Batch, Position, Ticket};
 pub(super) struct Plan {
     /// The namespaces whose first batch applies.
     pub(super) released: BTreeSet<String>,
-    /// The namespaces whose second batch joins the first, because others wait for it while the first waits too.
+    /// The namespaces whose second batch joins the first, because they wait only for each other.
     pub(super) joined: BTreeSet<String>,
     /// The batches that a namespace overtakes if it is released, with the effect.
     pub(super) overtaken: Vec<(String, (String, Position), Overtaken)>,
 }
 
+/// A batch with its namespace.
+type QueuedBatch<'s> = (&'s str, Position, &'s Batch);
+
 /// Compares the batches of different namespaces. It reads the routes of a namespace only when it needs them, and only once.
 pub(super) struct Relations<'s> {
     store: &'s Store,
+    /// The namespaces whose first batch has all its lists.
+    listed: &'s BTreeSet<String>,
+    has_stalled: &'s dyn Fn(Instant) -> bool,
     dependencies: BTreeMap<&'s str, Dependencies>,
     requests: BTreeMap<(&'s str, Position), Rc<ChangedRequests>>,
     shared_changes: BTreeMap<&'s str, Rc<SharedChanges<'s>>>,
@@ -58,9 +64,15 @@ enum Effect<'s> {
 }
 
 impl<'s> Relations<'s> {
-    pub(super) fn new(store: &'s Store) -> Self {
+    pub(super) fn new(
+        store: &'s Store,
+        listed: &'s BTreeSet<String>,
+        has_stalled: &'s dyn Fn(Instant) -> bool,
+    ) -> Self {
         Self {
             store,
+            listed,
+            has_stalled,
             dependencies: BTreeMap::new(),
             requests: BTreeMap::new(),
             shared_changes: BTreeMap::new(),
@@ -69,53 +81,100 @@ impl<'s> Relations<'s> {
         }
     }
 
-    /// Decides on the namespaces whose first batch is `listed`. Those that wait only for each other apply together.
-    pub(super) fn plan(mut self, listed: &BTreeSet<String>, has_stalled: impl Fn(Instant) -> bool) -> Plan {
-        let gate = &self.store.route_gate;
-        let is_ready = |(namespace, position, _): &(&str, _, _)| {
-            *position == Position::Front && listed.contains(*namespace)
-        };
-        let (mut ready, mut waiting): (Vec<_>, Vec<_>) = gate.batches().partition(is_ready);
+    /// Decides on the namespaces whose first batch has its lists. Those that wait only for each other apply together.
+    pub(super) fn plan(mut self) -> Plan {
+        let batches = self.store.route_gate.batches();
+        let (listed, mut awaiting_lists): (Vec<_>, Vec<_>) =
+            batches.partition(|(namespace, ..)| self.listed.contains(*namespace));
+        let (mut ready, mut waiting): (Vec<_>, Vec<_>) = listed
+            .into_iter()
+            .partition(|(_, position, _)| *position == Position::Front);
         let mut plan = Plan::default();
-        while let Some(earlier @ (other, position, batch)) = waiting.pop() {
-            // A batch cannot apply before the one in front of it.
-            let first = gate
-                .batch(other, Position::Front)
-                .filter(|_| !listed.contains(other));
-            let is_stalled = first.unwrap_or(batch).waiting_since.is_some_and(&has_stalled);
-            ready.retain(|&later @ (namespace, ..)| {
-                if namespace == other {
-                    return true;
-                }
-                let (wait, effect) = self.compare(later, earlier);
-                let is_blocked = wait == Wait::Always || (wait == Wait::UntilStall && !is_stalled);
-                if is_blocked {
-                    waiting.push(later);
-                    plan.joined.extend(
-                        (position == Position::Back && listed.contains(other)).then(|| other.to_owned()),
-                    );
-                } else if effect != Overtaken::default() {
-                    plan.overtaken
-                        .push((namespace.to_owned(), (other.to_owned(), position), effect));
-                }
-                !is_blocked
-            });
+        // A namespace that waits for a list does not join its batches, or a stream of changes would renew that wait without end.
+        while let Some(earlier) = awaiting_lists.pop() {
+            for later in self.take_blocked(&mut ready, earlier, &mut plan) {
+                awaiting_lists.push(later);
+                awaiting_lists.extend(waiting.extract_if(.., |(namespace, ..)| *namespace == later.0));
+            }
+        }
+        let mut awaited = Vec::new();
+        while let Some(earlier @ (other, position, _)) = waiting.pop() {
+            let blocked = self.take_blocked(&mut ready, earlier, &mut plan);
+            awaited.extend((position == Position::Back && !blocked.is_empty()).then_some(other));
+            waiting.extend(blocked);
         }
         plan.released = ready
             .iter()
             .map(|(namespace, ..)| (*namespace).to_owned())
             .collect();
+        awaited.retain(|namespace| !plan.released.contains(*namespace));
+        plan.joined = self.group_of(awaited);
         plan
     }
 
-    /// Returns how long the batch `later` waits for the earlier changes in `earlier`, and what to close if it overtakes them.
+    /// Removes and returns the batches of `ready` that wait for `earlier`, and records how the others would overtake it.
+    fn take_blocked(
+        &mut self,
+        ready: &mut Vec<QueuedBatch<'s>>,
+        earlier: QueuedBatch<'s>,
+        plan: &mut Plan,
+    ) -> Vec<QueuedBatch<'s>> {
+        let (other, position, _) = earlier;
+        let blocked = ready.extract_if(.., |&mut later @ (namespace, _, batch)| {
+            if namespace == other {
+                return false;
+            }
+            let (wait, effect) = self.compare(later, batch.last_ticket, earlier);
+            let is_blocked = self.blocks(earlier, wait);
+            if !is_blocked && effect != Overtaken::default() {
+                plan.overtaken
+                    .push((namespace.to_owned(), (other.to_owned(), position), effect));
+            }
+            is_blocked
+        });
+        blocked.collect()
+    }
+
+    /// Returns `namespaces`, and all that they wait for once their batches are joined. If these join theirs at the same time, no
+    /// later change of a route can delay the group.
+    fn group_of(&mut self, mut namespaces: Vec<&'s str>) -> BTreeSet<String> {
+        let gate = &self.store.route_gate;
+        let mut group: BTreeSet<_> = namespaces.iter().copied().map(str::to_owned).collect();
+        while let Some(namespace) = namespaces.pop() {
+            let own = Vec::from_iter(gate.batches().filter(|(other, ..)| *other == namespace));
+            let ticket = own.last().map_or(0, |(.., batch)| batch.last_ticket);
+            for earlier @ (other, ..) in gate.batches() {
+                let waits = |later: &QueuedBatch<'s>| {
+                    let (wait, _) = self.compare(*later, ticket, earlier);
+                    self.blocks(earlier, wait)
+                };
+                if !group.contains(other) && own.iter().any(waits) {
+                    group.insert(other.to_owned());
+                    namespaces.push(other);
+                }
+            }
+        }
+        group
+    }
+
+    /// Whether a `wait` for a batch still lasts.
+    fn blocks(&self, (namespace, _, batch): QueuedBatch<'s>, wait: Wait) -> bool {
+        // A batch cannot apply before the one in front of it.
+        let first = self.store.route_gate.batch(namespace, Position::Front);
+        let first = first.filter(|_| !self.listed.contains(namespace));
+        let is_stalled = || first.unwrap_or(batch).waiting_since.is_some_and(self.has_stalled);
+        wait == Wait::Always || (wait == Wait::UntilStall && !is_stalled())
+    }
+
+    /// Returns how long the batch `later` waits for the changes before `ticket` in `earlier`, and what to close if it overtakes them.
     fn compare(
         &mut self,
-        later: (&'s str, Position, &'s Batch),
-        earlier: (&'s str, Position, &'s Batch),
+        later: QueuedBatch<'s>,
+        ticket: Ticket,
+        earlier: QueuedBatch<'s>,
     ) -> (Wait, Overtaken) {
         let ((namespace, _, batch), (other, _, other_batch)) = (later, earlier);
-        let (ticket, mut overtaken) = (batch.last_ticket, Overtaken::default());
+        let mut overtaken = Overtaken::default();
         let mut shared = other_batch.shared_objects.iter();
         if shared.any(|(key, earliest)| *earliest < ticket && self.depends_on(namespace, key)) {
             return (Wait::Always, overtaken);
@@ -172,10 +231,7 @@ impl<'s> Relations<'s> {
     }
 
     /// Returns the requests that a batch affects, through routes or through the objects that they use.
-    fn requests_of(
-        &mut self,
-        (namespace, position, batch): (&'s str, Position, &Batch),
-    ) -> Rc<ChangedRequests> {
+    fn requests_of(&mut self, (namespace, position, batch): QueuedBatch<'s>) -> Rc<ChangedRequests> {
         if let Some(known) = self.requests.get(&(namespace, position)) {
             return Rc::clone(known);
         }

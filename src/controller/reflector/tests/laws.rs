@@ -225,3 +225,38 @@ fn a_namespace_neither_changes_nor_delays_the_routes_of_another() {
     }
     assert!(blocked_count > 0 && served_count > 0);
 }
+
+/// Every change replaces a protected match for the same path, so it must wait for all earlier ones.
+#[test]
+fn a_stream_of_competing_changes_delays_each_by_only_a_few_lists() {
+    // Each namespace needs two of its turns for a list.
+    const LIST_STEPS: usize = 2 * NAMESPACES.len();
+    for seed in seeds(8) {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let mut cluster = Cluster::new(true);
+        let mut waiting = Vec::new();
+        for step in 0..20 * LIST_STEPS {
+            for namespace in NAMESPACES.into_iter().filter(|_| rng.random()) {
+                let mut rule = rule("/admin", namespace, true);
+                rule["matches"][0]["headers"] = json!([{"name": namespace, "value": step.to_string()}]);
+                let edit = route(&format!("{namespace}/admin"), "infra/web", &[rule]);
+                waiting.push((step, edit.clone()));
+                cluster.apply(edit);
+            }
+            cluster.advance_lists(NAMESPACES[step % NAMESPACES.len()]);
+            let served = cluster.served();
+            for (applied, (kind, name, version)) in waiting.clone() {
+                if served.get(kind, &name) == version.as_ref() {
+                    waiting.retain(|(step, edit)| edit.1 != name || *step > applied);
+                }
+            }
+            // A change can wait for two groups, each of which needs two lists after the one in progress.
+            let oldest = waiting.first().map_or(step, |(step, _)| *step);
+            assert!(
+                step - oldest <= 8 * LIST_STEPS,
+                "seed {seed}: step {oldest} waits in step {step}"
+            );
+        }
+        cluster.settle();
+    }
+}
