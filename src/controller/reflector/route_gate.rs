@@ -84,8 +84,10 @@ pub(super) struct Batch {
     /// The Namespace and the `ListenerSet`s whose changes can attach or detach routes.
     pub(super) attaching_objects: BTreeSet<ObjectKey>,
     pub(super) last_ticket: Ticket,
-    /// The last request for lists that a change of another namespace's Gateway has made.
-    parent_ticket: Ticket,
+    /// The first and the last request for lists that changes of other namespaces' Gateways have made.
+    parent_tickets: Option<(Ticket, Ticket)>,
+    /// Whether a policy has changed since the batch last had all its lists.
+    has_new_policy: bool,
     pub(super) overtaken: Overtaken,
     awaited_lists: BTreeMap<WatchSource, Ticket>,
     pub(super) waiting_since: Option<Instant>,
@@ -113,7 +115,9 @@ impl RouteGate {
         let (key, old, new) = (&change.key, change.old.as_ref(), change.new.as_ref());
         let batch = self.await_lists(namespace_of(key), sources);
         // A policy can arrive long after a later change of a route.
-        let is_in_order = !(change.is_from_list || Kind::POLICIES.contains(&key.0));
+        let is_policy = Kind::POLICIES.contains(&key.0);
+        batch.has_new_policy |= is_policy;
+        let is_in_order = !(change.is_from_list || is_policy);
         let ticket = if is_in_order { batch.last_ticket } else { 0 };
         if Kind::ROUTES.contains(&key.0) {
             batch.requests.record(key, [old, new], ticket);
@@ -129,13 +133,15 @@ impl RouteGate {
     /// Makes `namespace` list its policies from `sources` again, because a parent of its routes has changed.
     pub(super) fn list_for_parent(&mut self, namespace: &str, sources: BTreeSet<WatchSource>) {
         let batch = self.await_lists(namespace, sources);
-        batch.parent_ticket = batch.last_ticket;
+        batch.extend_parent_tickets((batch.last_ticket, batch.last_ticket));
     }
 
-    /// Whether `batch` still waits for a list that [`Self::list_for_parent`] has requested.
-    pub(super) fn lacks_policies(&self, batch: &Batch) -> bool {
+    /// Whether `batch` may still wait for a list that [`Self::list_for_parent`] has requested before `ticket`.
+    pub(super) fn lacks_policies(&self, batch: &Batch, ticket: Ticket) -> bool {
         let answered = |source| self.policy_lists.get(source).map_or(0, |list| list.answered);
-        (batch.awaited_lists.keys()).any(|source| answered(source) < batch.parent_ticket)
+        batch.parent_tickets.is_some_and(|(first, last)| {
+            first < ticket && (batch.awaited_lists.keys()).any(|source| answered(source) < last)
+        })
     }
 
     /// Makes the last batch of `namespace` wait for a new list of each of `sources`, and returns it.
@@ -262,7 +268,11 @@ impl RouteGate {
             }
             let front = front.get_or_insert_with(|| back.take().unwrap_or_default());
             // A list does not tell whether a policy changed before the front batch or after the back one, so both must apply with it.
-            if let Some(back) = back.take_if(|back| has_lists(front) && back.has_policy()) {
+            // The change of a route can also arrive just after a later one of its policy.
+            let follows_policy = has_lists(front) && std::mem::take(&mut front.has_new_policy);
+            if let Some(back) = back.take_if(|back| {
+                has_lists(front) && (back.has_new_policy || follows_policy && has_lists(back))
+            }) {
                 front.append(back);
             }
             if has_lists(front) {
@@ -319,8 +329,8 @@ impl Batch {
             .map(|(key, object)| (key, object.as_ref()))
     }
 
-    fn has_policy(&self) -> bool {
-        (Kind::POLICIES.into_iter()).any(|kind| self.changes_of(kind).next().is_some())
+    fn extend_parent_tickets(&mut self, (first, last): (Ticket, Ticket)) {
+        self.parent_tickets.get_or_insert((first, last)).1 = last;
     }
 
     fn extend_shared_objects(&mut self, shared_objects: impl IntoIterator<Item = (ObjectKey, Ticket)>) {
@@ -337,7 +347,10 @@ impl Batch {
         self.controlled_objects.extend(later.controlled_objects);
         self.attaching_objects.extend(later.attaching_objects);
         self.last_ticket = later.last_ticket;
-        self.parent_ticket = self.parent_ticket.max(later.parent_ticket);
+        if let Some(tickets) = later.parent_tickets {
+            self.extend_parent_tickets(tickets);
+        }
+        self.has_new_policy |= later.has_new_policy;
         self.overtaken.extend(later.overtaken);
         self.awaited_lists.extend(later.awaited_lists);
     }

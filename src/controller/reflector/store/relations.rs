@@ -36,7 +36,7 @@ pub(super) struct Relations<'s> {
     has_stalled: &'s dyn Fn(Instant) -> bool,
     dependencies: BTreeMap<&'s str, Dependencies>,
     requests: BTreeMap<(&'s str, Position), Rc<ChangedRequests>>,
-    shared_changes: BTreeMap<&'s str, Rc<SharedChanges<'s>>>,
+    shared_changes: BTreeMap<(&'s str, Position), Rc<SharedChanges<'s>>>,
     protected_routes: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// The routes of one namespace, or of all.
     routes: BTreeMap<Option<&'s str>, Rc<[RouteVersion]>>,
@@ -135,26 +135,31 @@ impl<'s> Relations<'s> {
         blocked.collect()
     }
 
-    /// Returns `namespaces`, and all that they wait for once their batches are joined. If these join theirs at the same time, no
-    /// later change of a route can delay the group.
+    /// Returns `namespaces`, and all whose second batch they wait for once their own are joined. If these join their batches at the
+    /// same time, no later change of a route can delay the group.
     fn group_of(&mut self, mut namespaces: Vec<&'s str>) -> BTreeSet<String> {
         let gate = &self.store.route_gate;
-        let mut group: BTreeSet<_> = namespaces.iter().copied().map(str::to_owned).collect();
+        let mut last_needed = BTreeMap::from_iter(namespaces.iter().map(|one| (*one, Position::Back)));
         while let Some(namespace) = namespaces.pop() {
-            let own = Vec::from_iter(gate.batches().filter(|(other, ..)| *other == namespace));
+            let last = last_needed[namespace];
+            let own = Vec::from_iter(
+                gate.batches()
+                    .filter(|(other, position, _)| *other == namespace && *position <= last),
+            );
             let ticket = own.last().map_or(0, |(.., batch)| batch.last_ticket);
-            for earlier @ (other, ..) in gate.batches() {
+            for earlier @ (other, position, _) in gate.batches() {
                 let waits = |later: &QueuedBatch<'s>| {
                     let (wait, _) = self.compare(*later, ticket, earlier);
                     self.blocks(earlier, wait)
                 };
-                if !group.contains(other) && own.iter().any(waits) {
-                    group.insert(other.to_owned());
+                if other != namespace && last_needed.get(other) < Some(&position) && own.iter().any(waits) {
+                    last_needed.insert(other, position);
                     namespaces.push(other);
                 }
             }
         }
-        group
+        last_needed.retain(|_, position| *position == Position::Back);
+        last_needed.into_keys().map(str::to_owned).collect()
     }
 
     /// Whether a `wait` for a batch still lasts.
@@ -173,7 +178,7 @@ impl<'s> Relations<'s> {
         ticket: Ticket,
         earlier: QueuedBatch<'s>,
     ) -> (Wait, Overtaken) {
-        let ((namespace, _, batch), (other, _, other_batch)) = (later, earlier);
+        let ((namespace, ..), (other, _, other_batch)) = (later, earlier);
         let mut overtaken = Overtaken::default();
         let mut shared = other_batch.shared_objects.iter();
         if shared.any(|(key, earliest)| *earliest < ticket && self.depends_on(namespace, key)) {
@@ -186,7 +191,7 @@ impl<'s> Relations<'s> {
                 .requests_of(later)
                 .wait_for(ticket, &requests, |route| self.is_protected(route)),
         };
-        for (key, effect) in &*self.shared_changes_of(namespace, batch) {
+        for (key, effect) in &*self.shared_changes_of(later) {
             if !self.depends_on(other, key) {
                 continue;
             }
@@ -194,8 +199,8 @@ impl<'s> Relations<'s> {
             if !matches!(effect, Effect::Withdraws) {
                 wait = wait.max(foreign_wait);
             }
-            let lacks_policies =
-                matches!(effect, Effect::Moves(_)) && self.store.route_gate.lacks_policies(other_batch);
+            let lacks_policies = matches!(effect, Effect::Moves(_))
+                && self.store.route_gate.lacks_policies(other_batch, ticket);
             if routes.is_empty() && !lacks_policies {
                 continue;
             }
@@ -325,32 +330,39 @@ impl<'s> Relations<'s> {
         (own, wait)
     }
 
-    fn shared_changes_of(&mut self, namespace: &'s str, batch: &Batch) -> Rc<SharedChanges<'s>> {
+    fn shared_changes_of(&mut self, (namespace, position, batch): QueuedBatch<'s>) -> Rc<SharedChanges<'s>> {
         let objects = &self.store.objects;
-        Rc::clone(self.shared_changes.entry(namespace).or_insert_with(|| {
-            let has_grants = objects.iter_in(Kind::ReferenceGrant, namespace).next().is_some();
-            let mut all = Vec::new();
-            for (key @ (kind, name), new) in &batch.changes {
-                let (old, new) = (objects.get(*kind, name), new.as_ref());
-                let mut shared = shared_objects(key, old, new);
-                shared.extend((*kind == Kind::Service && has_grants).then(|| key.clone()));
-                if *kind == Kind::Gateway && changes_client_validation(old, new) {
-                    all.push((key.clone(), Effect::Relaxes));
-                }
-                let effect = match may_expose_routes(*kind, old, new) {
-                    true if Kind::ROUTE_PARENTS.contains(kind) => Effect::Moves(old),
-                    true => Effect::Relaxes,
-                    false
-                        if new.is_none()
-                            || matches!(kind, Kind::Service | Kind::GatewayClass | Kind::IngressClass) =>
-                    {
-                        Effect::Withdraws
+        Rc::clone(
+            self.shared_changes
+                .entry((namespace, position))
+                .or_insert_with(|| {
+                    let has_grants = objects.iter_in(Kind::ReferenceGrant, namespace).next().is_some();
+                    let mut all = Vec::new();
+                    for (key @ (kind, name), new) in &batch.changes {
+                        let (old, new) = (objects.get(*kind, name), new.as_ref());
+                        let mut shared = shared_objects(key, old, new);
+                        shared.extend((*kind == Kind::Service && has_grants).then(|| key.clone()));
+                        if *kind == Kind::Gateway && changes_client_validation(old, new) {
+                            all.push((key.clone(), Effect::Relaxes));
+                        }
+                        let effect = match may_expose_routes(*kind, old, new) {
+                            true if Kind::ROUTE_PARENTS.contains(kind) => Effect::Moves(old),
+                            true => Effect::Relaxes,
+                            false
+                                if new.is_none()
+                                    || matches!(
+                                        kind,
+                                        Kind::Service | Kind::GatewayClass | Kind::IngressClass
+                                    ) =>
+                            {
+                                Effect::Withdraws
+                            }
+                            false => continue,
+                        };
+                        all.extend(shared.into_iter().map(|key| (key, effect)));
                     }
-                    false => continue,
-                };
-                all.extend(shared.into_iter().map(|key| (key, effect)));
-            }
-            Rc::new(all)
-        }))
+                    Rc::new(all)
+                }),
+        )
     }
 }

@@ -226,7 +226,8 @@ fn a_namespace_neither_changes_nor_delays_the_routes_of_another() {
     assert!(blocked_count > 0 && served_count > 0);
 }
 
-/// Every change replaces a protected match for the same path, so it must wait for all earlier ones.
+/// Every change replaces a protected match for the same path, so it must wait for all earlier ones. In odd seeds, the
+/// Gateway keeps changing too.
 #[test]
 fn a_stream_of_competing_changes_delays_each_by_only_a_few_lists() {
     // Each namespace needs two of its turns for a list.
@@ -242,6 +243,16 @@ fn a_stream_of_competing_changes_delays_each_by_only_a_few_lists() {
                 let edit = route(&format!("{namespace}/admin"), "infra/web", &[rule]);
                 waiting.push((step, edit.clone()));
                 cluster.apply(edit);
+            }
+            if seed % 2 == 1 {
+                cluster.apply(gateway(
+                    "infra/web",
+                    "All",
+                    &[80, 1000 + u16::try_from(step).unwrap()],
+                ));
+            }
+            if step == LIST_STEPS {
+                cluster.apply(policy("shop/keys", &[]));
             }
             cluster.advance_lists(NAMESPACES[step % NAMESPACES.len()]);
             let served = cluster.served();
