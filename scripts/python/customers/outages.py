@@ -27,6 +27,10 @@ FAULTS = ("hang", "fail", "stop")
 CLIENT_NUMBERS = count(1)
 
 
+def client_address(name: str) -> str:
+    return f"192.0.2.{name.removeprefix('client')}"
+
+
 class Backend:
     """The example's own backend."""
 
@@ -77,8 +81,7 @@ class Seller:
 
     def begin(self, node: int, name: str) -> http.client.HTTPConnection:
         connection = http.client.HTTPConnection(*self.nodes.listen[node % NODES], timeout=60)
-        address = f"192.0.2.{name.removeprefix('client')}"
-        connection.request("GET", "/", headers={"x-api-key": self._keys[name], "x-forwarded-for": address})
+        connection.request("GET", "/", headers={"x-api-key": self._keys[name], "x-forwarded-for": client_address(name)})
         return connection
 
     def call(self, node: int, name: str) -> int:
@@ -95,6 +98,11 @@ class Seller:
     def total(self, name: str, label: str = "") -> list[float]:
         return [metric(admin, name, label) for admin in self.nodes.admin]
 
+    def failed_logins(self, name: str) -> list[int]:
+        """Returns the number of a client's failed logins that each node knows of."""
+        clients = [self.nodes.get(node, f"/v1/clients?name={client_address(name)}") for node in range(NODES)]
+        return [sum(it["total"] for it in client["windows"] if it["rule"] == "bad-keys") for client in clients]
+
     def give_up(self, name: str) -> None:
         """Sends more requests than failed logins are allowed, and leaves while they wait."""
         for node in range(GUESSES_MAX + NODES):
@@ -104,7 +112,7 @@ class Seller:
             wait_until("the request has ended", lambda: sum(self.total("weir_requests_in_flight")) == 0)
 
 
-def survive(seller: Seller, fault: str, rng: random.Random) -> None:
+def survive(seller: Seller, fault: str, has_holds: bool, rng: random.Random) -> None:
     regulars = [seller.new_client(is_valid=True) for _ in range(4)]
     newcomer, guesser = seller.new_client(is_valid=True), seller.new_client(is_valid=False)
     assert {seller.call(node, name) for node in range(NODES) for name in regulars} == {200}
@@ -147,16 +155,20 @@ def survive(seller: Seller, fault: str, rng: random.Random) -> None:
         wait_until("the new customer is served", is_served, seconds=90)
     wait_until("the finding clears", lambda: not any(seller.total("weir_problems", "upstream-fails")))
     assert {seller.call(node, name) for node in range(NODES) for name in (newcomer, *regulars)} == {200}
-    guesses += [seller.call(rng.randrange(NODES), guesser) for _ in range(2 * GUESSES_MAX)]
+    for _ in range(2 * GUESSES_MAX):
+        if not has_holds and len(guesses) == GUESSES_MAX:
+            # Without holds, a node admits guesses until the failures on the other nodes have reached it.
+            wait_until("all failures are replicated", lambda: set(seller.failed_logins(guesser)) == {GUESSES_MAX})
+        guesses.append(seller.call(rng.randrange(NODES), guesser))
     assert Counter(guesses).keys() == {401, 429} and guesses.count(401) == GUESSES_MAX, Counter(guesses)
 
 
-def run_faults(example: str, backend: Backend, rng: random.Random) -> None:
+def run_faults(example: str, backend: Backend, has_holds: bool, rng: random.Random) -> None:
     with cluster(example) as nodes:
         seller = Seller(nodes, backend)
         for fault in rng.sample(FAULTS, len(FAULTS)):
             print(f"  the backend's fault: {fault}", flush=True)
-            survive(seller, fault, rng)
+            survive(seller, fault, has_holds, rng)
         wait_until("the export is exact", lambda: export(nodes, 0) == seller.served)
         assert all("upstream-fails" in process.log.read_text() for process in nodes.processes)
 
@@ -174,9 +186,9 @@ def run() -> bool:
         example = example.replace(f"{GUESSES_MAX}/minute", f"{GUESSES_MAX}/day")
         example += "\nproxy: {trusted_proxies: [127.0.0.1]}\n"
         try:
-            for hold in ("hold: false", "hold: true"):
+            for has_holds, hold in ((False, "hold: false"), (True, "hold: true")):
                 print(f"WEIR_SEED={seed}, {hold}", flush=True)
-                run_faults(example.replace("hold: false", hold), backend, rng)
+                run_faults(example.replace("hold: false", hold), backend, has_holds, rng)
         finally:
             backend.process.signal(signal.SIGCONT)
             backend.process.stop()
