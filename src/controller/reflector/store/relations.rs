@@ -90,7 +90,7 @@ impl<'s> Relations<'s> {
             .into_iter()
             .partition(|(_, position, _)| *position == Position::Front);
         let mut plan = Plan::default();
-        // A namespace that waits for a list does not join its batches, or a stream of changes would renew that wait without end.
+        // Waiting for a list is no reason to join a namespace's batches: a stream of changes would renew that wait without end.
         while let Some(earlier) = awaiting_lists.pop() {
             for later in self.take_blocked(&mut ready, earlier, &mut plan) {
                 awaiting_lists.push(later);
