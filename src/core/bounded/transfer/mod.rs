@@ -276,13 +276,15 @@ impl TokenTransfers {
 
     // Applying changes of a row to the counter table and to waiting requests.
 
-    /// Merges the `grants` in a replicated row of `grantor`.
+    /// Merges the `grants` in a replicated row of `grantor`. Its count has just risen by `new_hits`, which the counter table
+    /// does not include yet.
     pub(crate) fn merge_grants(
         &mut self,
         context: KnownState<'_>,
         row: RowRef,
         grantor: OriginIndex,
         grants: &[Grant],
+        new_hits: u64,
     ) {
         let Some(hash) = context.origins.get(grantor).map(Origin::id_hash) else {
             return;
@@ -291,7 +293,11 @@ impl TokenTransfers {
             return;
         }
         let me = context.origins.local().id_hash();
+        let is_first_transfer = self.rows.get(&row).is_none();
         let transfers = self.rows.get_or_default(row);
+        if is_first_transfer {
+            transfers.evicted_hits = evicted_hits(context, row, new_hits).unwrap_or(0);
+        }
         let mut is_changed = false;
         for grant in grants {
             if !transfers.merge_grant(grantor, *grant) {
@@ -353,7 +359,8 @@ impl TokenTransfers {
             context.counters.set_peer_hits(row, shown);
         } else {
             // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
-            context.counters.set_net_peer_hits(row, sum, given);
+            let spent = sum.saturating_add(transfers.evicted_hits);
+            context.counters.set_net_peer_hits(row, spent, given);
             shortfalls.clear_admitted_hits(row);
         }
     }
@@ -393,6 +400,15 @@ impl TokenTransfers {
             self.recompute_peer_hits(context, row);
         }
     }
+}
+
+/// Returns the count that a row without transfers inherited from an evicted row: the part of its stored peers' hits that no peer
+/// has reported. The stored value lacks the latest `new_hits`. Returns `None` for bounded rows, which are never evicted.
+fn evicted_hits(context: KnownState<'_>, row: RowRef, new_hits: u64) -> Option<u64> {
+    let view = context.counters.view(row)?;
+    let reported = context.rows.get(row)?.counts.sum();
+    let unreported = view.peers.saturating_add(new_hits).saturating_sub(reported);
+    context.counters.is_plain_sum(row).then_some(unreported)
 }
 
 /// Returns a reply that grants no tokens. If `empty` is true, the requester should not expect tokens later either.

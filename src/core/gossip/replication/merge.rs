@@ -148,7 +148,7 @@ impl Replication {
         self.restored_rows.record_peer_count(row, subject, count);
         let (transfers, known) = self.borrow_transfers();
         // The count includes the grants. If it became visible first, a concurrent decision would take them for spent.
-        transfers.merge_grants(known, row, subject, grants);
+        transfers.merge_grants(known, row, subject, grants, merge.increase());
         if merge != MergeResult::Unchanged {
             transfers.add_peer_hits(known, row, merge.increase());
             self.stats.rows_merged += 1;

@@ -65,7 +65,7 @@ impl Replication {
         }
         self.origins.record_row_merge(subject, merge);
         let (transfers, known) = self.borrow_transfers();
-        transfers.merge_grants(known, found, subject, &row.grants);
+        transfers.merge_grants(known, found, subject, &row.grants, merge.increase());
         transfers.add_peer_hits(known, found, merge.increase());
         self.check_for_abandoned_holds(&row.key, subject, now);
         self.restored_rows.insert(found, subject, row.count);

@@ -1,4 +1,5 @@
 mod cluster;
+mod evictions;
 
 use proptest::prelude::*;
 use rand::Rng as _;
