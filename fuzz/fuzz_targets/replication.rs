@@ -177,9 +177,10 @@ impl Node {
         (self.core.stats().rows_refused, evicted)
     }
 
+    /// Publishes the adopted rows without advancing the clock, because a tick also adopts the rows of earlier frames.
     fn feed_and_flush(&mut self, frame: &[u8]) {
         let _ = self.core.handle_datagram(frame, self.now);
-        self.advance(Duration::from_millis(1));
+        self.core.push_all_counts(self.now);
         self.drain();
     }
 
