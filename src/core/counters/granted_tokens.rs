@@ -10,22 +10,37 @@ use crate::table::RowRef;
 
 /// The sum of all known grants of each row. Only the gossip thread uses it.
 #[derive(Default)]
-pub(crate) struct GrantedTokens(Mutex<ShardedMap<RowRef, u64>>);
+pub(crate) struct GrantedTokens(Mutex<ShardedMap<RowRef, RowGrants>>);
+
+#[derive(Clone, Copy, Default)]
+struct RowGrants {
+    tokens: u64,
+    /// The hits that the row carries over from an evicted row. Once grants are subtracted, its totals no longer reveal them.
+    evicted_hits: u64,
+}
 
 impl GrantedTokens {
     pub(crate) fn get(&self, row: RowRef) -> u64 {
-        self.lock().get(&row).copied().unwrap_or(0)
+        self.lock().get(&row).map_or(0, |grants| grants.tokens)
     }
 
     pub(crate) fn set(&self, row: RowRef, tokens: u64) {
-        *self.lock().get_or_default(row) = tokens;
+        self.lock().get_or_default(row).tokens = tokens;
+    }
+
+    pub(crate) fn evicted_hits(&self, row: RowRef) -> u64 {
+        self.lock().get(&row).map_or(0, |grants| grants.evicted_hits)
+    }
+
+    pub(crate) fn set_evicted_hits(&self, row: RowRef, hits: u64) {
+        self.lock().get_or_default(row).evicted_hits = hits;
     }
 
     pub(crate) fn remove_row(&self, row: RowRef) {
         self.lock().remove(&row);
     }
 
-    fn lock(&self) -> MutexGuard<'_, ShardedMap<RowRef, u64>> {
+    fn lock(&self) -> MutexGuard<'_, ShardedMap<RowRef, RowGrants>> {
         // No update panics halfway.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

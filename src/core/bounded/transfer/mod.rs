@@ -276,8 +276,8 @@ impl TokenTransfers {
 
     // Applying changes of a row to the counter table and to waiting requests.
 
-    /// Merges the `grants` in a replicated row of `grantor`. Its count has just risen by `new_hits`, which the counter table
-    /// does not include yet.
+    /// Merges the `grants` in a replicated row of `grantor`. The grantor's count has just risen by `new_hits`, which the counter
+    /// table does not include yet.
     pub(crate) fn merge_grants(
         &mut self,
         context: KnownState<'_>,
@@ -293,11 +293,10 @@ impl TokenTransfers {
             return;
         }
         let me = context.origins.local().id_hash();
-        let is_first_transfer = self.rows.get(&row).is_none();
-        let transfers = self.rows.get_or_default(row);
-        if is_first_transfer {
-            transfers.evicted_hits = evicted_hits(context, row, new_hits).unwrap_or(0);
+        if self.rows.get(&row).is_none() {
+            context.preserve_hits_from_evicted_row(row, new_hits);
         }
+        let transfers = self.rows.get_or_default(row);
         let mut is_changed = false;
         for grant in grants {
             if !transfers.merge_grant(grantor, *grant) {
@@ -321,7 +320,7 @@ impl TokenTransfers {
 
     /// Updates the counter table after a peer's count of `row` has increased by `hits`.
     ///
-    /// Outside bounded mode, `hits` is added to the stored total instead of recomputing it. This preserves an inherited count,
+    /// In a row without transfers, `hits` is added to the stored total instead of recomputing it. This preserves an inherited count,
     /// and takes constant time for any number of replicas.
     pub(crate) fn add_peer_hits(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
         if self.rows.get(&row).is_some() || !context.counters.is_plain_sum(row) {
@@ -358,8 +357,10 @@ impl TokenTransfers {
             shortfalls.set_admitted_hits(row, transfers.admitted_hits(view.own, sum));
             context.counters.set_peer_hits(row, shown);
         } else {
+            // A count from an evicted row is an estimate, so it must not keep a bounded row from asking for tokens.
+            let evicted = context.counters.granted_tokens().evicted_hits(row);
+            let spent = sum.saturating_add(if view.bounded { 0 } else { evicted });
             // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
-            let spent = sum.saturating_add(transfers.evicted_hits);
             context.counters.set_net_peer_hits(row, spent, given);
             shortfalls.clear_admitted_hits(row);
         }
@@ -400,15 +401,6 @@ impl TokenTransfers {
             self.recompute_peer_hits(context, row);
         }
     }
-}
-
-/// Returns the count that a row without transfers inherited from an evicted row: the part of its stored peers' hits that no peer
-/// has reported. The stored value lacks the latest `new_hits`. Returns `None` for bounded rows, which are never evicted.
-fn evicted_hits(context: KnownState<'_>, row: RowRef, new_hits: u64) -> Option<u64> {
-    let view = context.counters.view(row)?;
-    let reported = context.rows.get(row)?.counts.sum();
-    let unreported = view.peers.saturating_add(new_hits).saturating_sub(reported);
-    context.counters.is_plain_sum(row).then_some(unreported)
 }
 
 /// Returns a reply that grants no tokens. If `empty` is true, the requester should not expect tokens later either.

@@ -49,8 +49,6 @@ pub(super) struct RowTransfers {
     /// The grants that peers have reported, each with the index of its grantor. An index is safe here: each grantor has a count
     /// in the row, which prevents its index from being reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
-    /// The count that the row inherited from an evicted row. No peer reports it, so recomputing the peers' hits would lose it.
-    pub(super) evicted_hits: u64,
 }
 
 impl RowTransfers {

@@ -453,7 +453,7 @@ impl Replication {
     }
 
     /// Borrows the transfers mutably, together with the state that they read.
-    fn borrow_transfers(&mut self) -> (&mut TokenTransfers, KnownState<'_>) {
+    pub(crate) fn borrow_transfers(&mut self) -> (&mut TokenTransfers, KnownState<'_>) {
         let known = KnownState {
             counters: &self.counters,
             rows: &self.rows,

@@ -1,5 +1,5 @@
-//! Grants in rows that inherited the count of an evicted row. Peers report grants until the window ends in which they left
-//! bounded mode, and a node that started after that can evict those rows.
+//! Grants in rows that inherited the count of an evicted row. After `weir mode gossip --now`, peers report grants until the
+//! window ends, and a node that started after the switch can evict those rows.
 
 use weir_rules::{GossipSendThresholds, Hits, Period, RowKey, Rule, SyncMode};
 
@@ -75,7 +75,7 @@ fn report(cluster: &mut TestCluster<'_>, key: u128, version: u64, (admitted, gra
 }
 
 #[test]
-fn an_evicted_client_has_as_many_requests_left_as_any_other_after_a_peer_reports_grants() {
+fn decisions_and_the_arbiter_keep_the_evicted_hits_of_a_client_after_a_peer_reports_grants() {
     let histories: [&[(u64, u64)]; 4] = [
         &[(2, 4)],
         &[(1, 0), (2, 4)],
@@ -95,6 +95,11 @@ fn an_evicted_client_has_as_many_requests_left_as_any_other_after_a_peer_reports
         for (version, counts) in (1..).zip(history) {
             report(&mut cluster, key, version, *counts);
         }
+        let counter = row_key(&cluster, key);
+        let (_, known) = cluster.nodes[0].replication.borrow_transfers();
+        let evicted_hits = if is_evicted { LOCAL_HITS } else { 0 };
+        assert_eq!(known.hits_from_evicted_row(&counter), evicted_hits, "{history:?}");
+
         let (peer_hits, _) = history.last().unwrap();
         let left = admit(&cluster, key, LIMIT);
         assert_eq!(
