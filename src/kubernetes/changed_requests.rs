@@ -139,10 +139,10 @@ impl ChangedRequests {
         }
     }
 
-    /// Records that a change of its namespace or `ListenerSet` may attach or detach a `version` of `route`, at an unknown time.
-    pub fn record_attachment(&mut self, route: &ObjectKey, version: &RouteMatches) {
+    /// Records that the change number `ticket`, of its namespace or `ListenerSet`, may attach or detach a `version` of `route`.
+    pub fn record_attachment(&mut self, route: &ObjectKey, version: &RouteMatches, ticket: u64) {
         let change = Change {
-            ticket: 0,
+            ticket,
             is_new: false,
             is_added: true,
             is_removed: true,

@@ -70,19 +70,21 @@ pub(super) struct Change {
     pub(super) is_from_list: bool,
 }
 
+/// The earliest change of each of some objects, or 0 if it may be older than its arrival.
+type EarliestChanges = BTreeMap<ObjectKey, Ticket>;
+
 /// Changes of one namespace that apply together.
 #[derive(Default)]
 pub(super) struct Batch {
     /// The last version of each object; `None` if it was deleted.
     pub(super) changes: BTreeMap<ObjectKey, Option<Manifest>>,
-    /// The objects through which the changes affect other namespaces, each with the earliest such change, or 0 if it may
-    /// be older than its arrival.
-    pub(super) shared_objects: BTreeMap<ObjectKey, Ticket>,
+    /// The objects through which the changes affect other namespaces.
+    pub(super) shared_objects: EarliestChanges,
     pub(super) requests: ChangedRequests,
     /// The objects of the namespace whose access control the changes alter.
     pub(super) controlled_objects: BTreeSet<ObjectKey>,
     /// The Namespace and the `ListenerSet`s whose changes can attach or detach routes.
-    pub(super) attaching_objects: BTreeSet<ObjectKey>,
+    pub(super) attaching_objects: EarliestChanges,
     pub(super) last_ticket: Ticket,
     /// The first and the last request for lists that changes of other namespaces' Gateways have made.
     parent_tickets: Option<(Ticket, Ticket)>,
@@ -109,6 +111,13 @@ fn namespace_of((kind, name): &ObjectKey) -> &str {
     }
 }
 
+fn keep_earliest(known: &mut EarliestChanges, changes: impl IntoIterator<Item = (ObjectKey, Ticket)>) {
+    for (key, ticket) in changes {
+        let earliest = known.entry(key).or_insert(ticket);
+        *earliest = ticket.min(*earliest);
+    }
+}
+
 impl RouteGate {
     /// Appends a change, which waits for a new list of each of `sources`.
     pub(super) fn push(&mut self, change: Change, sources: BTreeSet<WatchSource>) {
@@ -123,10 +132,10 @@ impl RouteGate {
             batch.requests.record(key, [old, new], ticket);
         }
         batch.controlled_objects.extend(controlled_objects(key, old, new));
-        batch
-            .attaching_objects
-            .extend(may_reattach_routes(key.0, old, new).then(|| key.clone()));
-        batch.extend_shared_objects(change.shared_objects.into_iter().map(|key| (key, ticket)));
+        let attaching = may_reattach_routes(key.0, old, new).then(|| (key.clone(), ticket));
+        keep_earliest(&mut batch.attaching_objects, attaching);
+        let shared = change.shared_objects.into_iter().map(|key| (key, ticket));
+        keep_earliest(&mut batch.shared_objects, shared);
         batch.changes.insert(change.key, change.new);
     }
 
@@ -333,19 +342,12 @@ impl Batch {
         self.parent_tickets.get_or_insert((first, last)).1 = last;
     }
 
-    fn extend_shared_objects(&mut self, shared_objects: impl IntoIterator<Item = (ObjectKey, Ticket)>) {
-        for (key, ticket) in shared_objects {
-            let earliest = self.shared_objects.entry(key).or_insert(ticket);
-            *earliest = ticket.min(*earliest);
-        }
-    }
-
     fn append(&mut self, later: Self) {
         self.changes.extend(later.changes);
-        self.extend_shared_objects(later.shared_objects);
+        keep_earliest(&mut self.shared_objects, later.shared_objects);
         self.requests.extend(later.requests);
         self.controlled_objects.extend(later.controlled_objects);
-        self.attaching_objects.extend(later.attaching_objects);
+        keep_earliest(&mut self.attaching_objects, later.attaching_objects);
         self.last_ticket = later.last_ticket;
         if let Some(tickets) = later.parent_tickets {
             self.extend_parent_tickets(tickets);

@@ -242,20 +242,21 @@ impl<'s> Relations<'s> {
         }
         let (store, mut requests) = (self.store, batch.requests.clone());
         let (controlled, attaching) = (&batch.controlled_objects, &batch.attaching_objects);
-        let has_new_labels = attaching.contains(&(Kind::Namespace, Name::new("", namespace)));
-        if has_new_labels || !controlled.is_empty() {
+        let label_change = attaching.get(&(Kind::Namespace, Name::new("", namespace)));
+        if label_change.is_some() || !controlled.is_empty() {
             for route in &*self.routes_of(Some(namespace)) {
-                if has_new_labels {
-                    requests.record_attachment(&route.key, &route.matches);
-                } else if route.dependencies.is_controlled_by(&route.key, controlled) {
+                if let Some(ticket) = label_change {
+                    requests.record_attachment(&route.key, &route.matches, *ticket);
+                }
+                if route.dependencies.is_controlled_by(&route.key, controlled) {
                     requests.record_policy(&route.key, &route.matches);
                 }
             }
         }
-        if attaching.iter().any(|(kind, _)| *kind == Kind::ListenerSet) {
+        if attaching.keys().any(|(kind, _)| *kind == Kind::ListenerSet) {
             for route in &*self.routes_of(None) {
-                if route.dependencies.parents().any(|key| attaching.contains(key)) {
-                    requests.record_attachment(&route.key, &route.matches);
+                for ticket in route.dependencies.parents().filter_map(|key| attaching.get(key)) {
+                    requests.record_attachment(&route.key, &route.matches, *ticket);
                 }
             }
         }

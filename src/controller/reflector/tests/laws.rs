@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
-use weir_kubernetes::{Kind, Objects};
+use weir_kubernetes::{ControllerOptions, Kind, Name, Objects};
 
 use super::cluster::{
     Answer, Cluster, Edit, NAMESPACES, answers, deletion, gateway, object, policy, route, rule, write,
@@ -226,48 +226,89 @@ fn a_namespace_neither_changes_nor_delays_the_routes_of_another() {
     assert!(blocked_count > 0 && served_count > 0);
 }
 
-/// Every change replaces a protected match for the same path, so it must wait for all earlier ones. In odd seeds, the
-/// Gateway keeps changing too.
+/// The kinds of objects through which a namespace affects the routes of others.
+const SHARED_KINDS: [Kind; 6] = [
+    Kind::Gateway,
+    Kind::ListenerSet,
+    Kind::Namespace,
+    Kind::GatewayClass,
+    Kind::Service,
+    Kind::ReferenceGrant,
+];
+
+/// Returns a new version of an object of one of the [`SHARED_KINDS`].
+fn shared_edit(kind: Kind, step: usize) -> Edit {
+    let port = 1000 + u16::try_from(step).unwrap();
+    let (name, spec) = match kind {
+        Kind::Gateway => return gateway("infra/web", "All", &[80, port]),
+        Kind::Namespace => {
+            let labeled = json!({"metadata": {"labels": {"step": step.to_string()}}});
+            return (kind, Name::new("", "shop"), Some(labeled.into()));
+        }
+        Kind::ListenerSet => (
+            "infra/set",
+            json!({"parentRef": {"name": "web"}, "listeners": [{"port": port}]}),
+        ),
+        Kind::GatewayClass => (
+            "/weir",
+            json!({"controllerName": ControllerOptions::default().controller, "description": step.to_string()}),
+        ),
+        Kind::Service => ("infra/app", json!({"ports": [{"port": 80}, {"port": port}]})),
+        _ => ("infra/other", json!({"to": [{"name": step.to_string()}]})),
+    };
+    object(kind, name, &spec)
+}
+
 #[test]
 fn a_stream_of_competing_changes_delays_each_by_only_a_few_lists() {
+    let kinds = SHARED_KINDS.map(Some).into_iter().chain([None]);
+    for (seed, changing_kind) in seeds(42).zip(kinds.cycle()) {
+        check_stream(seed, changing_kind);
+    }
+}
+
+/// Every change replaces a protected match for the same path, so it must wait for all earlier ones. An object of
+/// `changing_kind` keeps changing too.
+fn check_stream(seed: u64, changing_kind: Option<Kind>) {
     // Each namespace needs two of its turns for a list.
     const LIST_STEPS: usize = 2 * NAMESPACES.len();
-    for seed in seeds(8) {
-        let rng = &mut StdRng::seed_from_u64(seed);
-        let mut cluster = Cluster::new(true);
-        let mut waiting = Vec::new();
-        for step in 0..20 * LIST_STEPS {
-            for namespace in NAMESPACES.into_iter().filter(|_| rng.random()) {
-                let mut rule = rule("/admin", namespace, true);
-                rule["matches"][0]["headers"] = json!([{"name": namespace, "value": step.to_string()}]);
-                let edit = route(&format!("{namespace}/admin"), "infra/web", &[rule]);
-                waiting.push((step, edit.clone()));
-                cluster.apply(edit);
-            }
-            if seed % 2 == 1 {
-                cluster.apply(gateway(
-                    "infra/web",
-                    "All",
-                    &[80, 1000 + u16::try_from(step).unwrap()],
-                ));
-            }
-            if step == LIST_STEPS {
-                cluster.apply(policy("shop/keys", &[]));
-            }
-            cluster.advance_lists(NAMESPACES[step % NAMESPACES.len()]);
-            let served = cluster.served();
-            for (applied, (kind, name, version)) in waiting.clone() {
-                if served.get(kind, &name) == version.as_ref() {
-                    waiting.retain(|(step, edit)| edit.1 != name || *step > applied);
-                }
-            }
-            // A change can wait for two groups, each of which needs two lists after the one in progress.
-            let oldest = waiting.first().map_or(step, |(step, _)| *step);
-            assert!(
-                step - oldest <= 8 * LIST_STEPS,
-                "seed {seed}: step {oldest} waits in step {step}"
-            );
+    let rng = &mut StdRng::seed_from_u64(seed);
+    let mut cluster = Cluster::new(!seed.is_multiple_of(3));
+    let parent = match changing_kind {
+        Some(Kind::ListenerSet) => json!({"kind": "ListenerSet", "namespace": "infra", "name": "set"}),
+        _ => json!({"namespace": "infra", "name": "web"}),
+    };
+    let shares_service = matches!(changing_kind, Some(Kind::Service | Kind::ReferenceGrant));
+    let mut waiting = Vec::new();
+    for step in 0..20 * LIST_STEPS {
+        for namespace in NAMESPACES.into_iter().filter(|_| rng.random()) {
+            let backend = if shares_service { "infra" } else { namespace };
+            let mut rule = rule("/admin", backend, true);
+            rule["matches"][0]["headers"] = json!([{"name": namespace, "value": step.to_string()}]);
+            let spec = json!({"parentRefs": [parent], "rules": [rule]});
+            let edit = object(Kind::HttpRoute, &format!("{namespace}/admin"), &spec);
+            waiting.push((step, edit.clone()));
+            cluster.apply(edit);
         }
-        cluster.settle();
+        if let Some(kind) = changing_kind {
+            cluster.apply(shared_edit(kind, step));
+        }
+        if step == LIST_STEPS {
+            cluster.apply(policy("shop/keys", &[]));
+        }
+        cluster.advance_lists(NAMESPACES[step % NAMESPACES.len()]);
+        let served = cluster.served();
+        for (applied, (kind, name, version)) in waiting.clone() {
+            if served.get(kind, &name) == version.as_ref() {
+                waiting.retain(|(step, edit)| edit.1 != name || *step > applied);
+            }
+        }
+        // A change can wait for two groups, each of which needs two lists after the one in progress.
+        let oldest = waiting.first().map_or(step, |(step, _)| *step);
+        assert!(
+            step - oldest <= 8 * LIST_STEPS,
+            "seed {seed}, {changing_kind:?}: step {oldest} waits in step {step}"
+        );
     }
+    cluster.settle();
 }

@@ -160,8 +160,8 @@ fn a_route_that_cannot_win_on_a_host_does_not_delay_its_protected_route() {
     }
 }
 
-#[test]
-fn a_change_that_detaches_a_protected_rule_waits_for_its_replacement() {
+/// Returns the objects that attach the protected route `shop/admin` in each way, with a change that may detach it.
+fn attachments() -> [([Edit; 2], Edit); 2] {
     let labeled = |value| {
         manifest(
             Kind::Namespace,
@@ -176,13 +176,41 @@ fn a_change_that_detaches_a_protected_rule_waits_for_its_replacement() {
         &json!({"parentRef": {"namespace": "infra", "name": "web"}}),
     );
     let on_set = json!({"parentRefs": [{"kind": "ListenerSet", "name": "set"}], "rules": [rule("/admin", "shop", true)]});
-    for (before, after) in [
+    [
         ([labeled("yes"), admin_route("shop", true)], labeled("no")),
         (
             [set, object(Kind::HttpRoute, "shop/admin", &on_set)],
             deletion(Kind::ListenerSet, "shop/set"),
         ),
-    ] {
+    ]
+}
+
+#[test]
+fn the_removal_of_a_protected_rule_waits_only_for_an_earlier_change_that_attaches_its_replacement() {
+    for ([attaching, replacement], detaching) in attachments() {
+        for is_attached_first in [true, false] {
+            let old = admin_route("blog", true);
+            let mut cluster = cluster_with([replacement.clone(), detaching.clone(), old]);
+            cluster.apply(route("shop/cart", "infra/web", &[rule("/cart", "shop", false)]));
+            let mut edits = [attaching.clone(), deletion(Kind::HttpRoute, "blog/admin")];
+            edits.rotate_left(usize::from(!is_attached_first));
+            edits.into_iter().for_each(|edit| cluster.apply(edit));
+            for namespace in ["infra", "blog"] {
+                cluster.finish_lists(namespace);
+            }
+            assert_eq!(
+                is_applied(&cluster, Kind::HttpRoute, &Name::new("blog", "admin")),
+                !is_attached_first,
+                "{attaching:?}"
+            );
+            cluster.settle();
+        }
+    }
+}
+
+#[test]
+fn a_change_that_detaches_a_protected_rule_waits_for_its_replacement() {
+    for (before, after) in attachments() {
         for (waiting, waits) in [("/admin", true), ("/blog/drafts", false)] {
             let mut cluster = cluster_with(
                 before
