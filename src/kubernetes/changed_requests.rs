@@ -26,6 +26,16 @@ pub enum Wait {
     Always,
 }
 
+/// Tells which changes of other namespaces are earlier than a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct Cutoff {
+    /// The number of the batch's last change.
+    pub ticket: u64,
+    /// The number of the last change that had arrived when the batch first had its lists. Up to it, the changes of objects other
+    /// than routes count as earlier too, because their watches can lag.
+    pub listed_at: u64,
+}
+
 /// The requests of one match of a route, for one host and parent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Requests {
@@ -95,6 +105,8 @@ impl RouteMatches {
 struct Change {
     /// The number of the earliest change.
     ticket: u64,
+    /// Whether an object other than the route has caused it.
+    is_indirect: bool,
     /// Whether the match did not exist before that change.
     is_new: bool,
     is_added: bool,
@@ -118,6 +130,7 @@ impl ChangedRequests {
             let (is_added, is_removed) = (!old.contains_key(requests), !new.contains_key(requests));
             let change = Change {
                 ticket,
+                is_indirect: false,
                 is_new: is_added,
                 is_added,
                 is_removed,
@@ -126,10 +139,11 @@ impl ChangedRequests {
         }
     }
 
-    /// Records that the access control of a `version` of `route` has changed, at an unknown time.
-    pub fn record_policy(&mut self, route: &ObjectKey, version: &RouteMatches) {
+    /// Records that the change number `ticket`, of a policy, plugin or Service, alters the access control of a `version` of `route`.
+    pub fn record_policy(&mut self, route: &ObjectKey, version: &RouteMatches, ticket: u64) {
         let change = Change {
-            ticket: 0,
+            ticket,
+            is_indirect: true,
             is_new: false,
             is_added: false,
             is_removed: false,
@@ -143,6 +157,7 @@ impl ChangedRequests {
     pub fn record_attachment(&mut self, route: &ObjectKey, version: &RouteMatches, ticket: u64) {
         let change = Change {
             ticket,
+            is_indirect: true,
             is_new: false,
             is_added: true,
             is_removed: true,
@@ -198,6 +213,7 @@ impl ChangedRequests {
             return;
         };
         change.ticket = change.ticket.min(later.ticket);
+        change.is_indirect |= later.is_indirect;
         change.is_added |= later.is_added;
         change.is_removed |= later.is_removed;
         if change.is_new && later.is_removed && !later.is_added && self.0.len() > TRANSIENT_MATCHES_MAX {
@@ -211,20 +227,22 @@ impl ChangedRequests {
         self.0.is_empty()
     }
 
-    fn before(&self, ticket: u64) -> impl Iterator<Item = (&ObjectKey, &Requests, Change)> {
-        let earlier = self.0.iter().filter(move |(_, change)| change.ticket < ticket);
+    fn before(&self, cutoff: Cutoff) -> impl Iterator<Item = (&ObjectKey, &Requests, Change)> {
+        let earlier = self.0.iter().filter(move |(_, change)| {
+            change.ticket < cutoff.ticket || change.is_indirect && change.ticket <= cutoff.listed_at
+        });
         earlier.map(|((route, requests), change)| (route, requests, *change))
     }
 
-    /// Returns how long these changes, of which the last has the number `ticket`, must wait for the earlier ones in `other`.
+    /// Returns how long these changes must wait for those in `other` that precede their `cutoff`.
     pub fn wait_for(
         &self,
-        ticket: u64,
+        cutoff: Cutoff,
         other: &Self,
         mut is_protected: impl FnMut(&ObjectKey) -> bool,
     ) -> Wait {
         let mut wait = Wait::Never;
-        for (earlier_route, earlier, earlier_change) in other.before(ticket) {
+        for (earlier_route, earlier, earlier_change) in other.before(cutoff) {
             for ((route, requests), change) in &self.0 {
                 if !((earlier_change.is_added || change.is_removed) && requests.overlaps(earlier)) {
                     continue;
@@ -243,26 +261,26 @@ impl ChangedRequests {
         wait
     }
 
-    /// Whether the changes before `ticket` add a match to a protected route.
+    /// Whether the changes before `cutoff` add a match to a protected route.
     pub fn adds_protected_match(
         &self,
-        ticket: u64,
+        cutoff: Cutoff,
         mut is_protected: impl FnMut(&ObjectKey) -> bool,
     ) -> bool {
-        (self.before(ticket)).any(|(route, _, change)| change.is_added && is_protected(route))
+        (self.before(cutoff)).any(|(route, _, change)| change.is_added && is_protected(route))
     }
 
-    /// Whether the changes before `ticket` withdraw or alter a match of one version of `route`, or give some of its requests to
+    /// Whether the changes before `cutoff` withdraw or alter a match of one version of `route`, or give some of its requests to
     /// a protected route.
     pub fn outdates(
         &self,
-        ticket: u64,
+        cutoff: Cutoff,
         (route, RouteMatches(own)): (&ObjectKey, &RouteMatches),
         mut is_protected: impl FnMut(&ObjectKey) -> bool,
     ) -> bool {
-        self.before(ticket).any(|(changed_route, changed, change)| {
+        self.before(cutoff).any(|(changed_route, changed, change)| {
             let takes = |one: &Requests| one.overlaps(changed) && !one.precedes(changed);
-            match changed_route == route && own.contains_key(changed) {
+            match changed_route == route && (changed.is_reattached || own.contains_key(changed)) {
                 true => change.is_removed || !change.is_new,
                 false => change.is_added && own.keys().any(takes) && is_protected(changed_route),
             }

@@ -118,10 +118,10 @@ impl Dependencies {
             })
     }
 
-    /// Whether `route`, which has these dependencies, is or uses one of some [`controlled_objects`].
-    #[must_use]
-    pub fn is_controlled_by(&self, route: &ObjectKey, controlled: &BTreeSet<ObjectKey>) -> bool {
-        controlled.contains(route) || self.keys.iter().any(|key| controlled.contains(key))
+    /// Returns `route`, which has these dependencies, and the objects that it uses. Each of them can be among the
+    /// [`controlled_objects`] of a change.
+    pub fn with_route<'d>(&'d self, route: &'d ObjectKey) -> impl Iterator<Item = &'d ObjectKey> {
+        std::iter::once(route).chain(&self.keys)
     }
 }
 

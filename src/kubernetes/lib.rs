@@ -50,7 +50,7 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
-pub use changed_requests::{ChangedRequests, RouteMatches, Wait};
+pub use changed_requests::{ChangedRequests, Cutoff, RouteMatches, Wait};
 pub use changes::{adds_required_policy, is_managed, waits_for_routes};
 pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 pub use dependencies::{

@@ -82,10 +82,12 @@ pub(super) struct Batch {
     pub(super) shared_objects: EarliestChanges,
     pub(super) requests: ChangedRequests,
     /// The objects of the namespace whose access control the changes alter.
-    pub(super) controlled_objects: BTreeSet<ObjectKey>,
+    pub(super) controlled_objects: EarliestChanges,
     /// The Namespace and the `ListenerSet`s whose changes can attach or detach routes.
     pub(super) attaching_objects: EarliestChanges,
     pub(super) last_ticket: Ticket,
+    /// The last ticket of all namespaces when the batch first had its lists. A join keeps it, so that no stream can renew the wait.
+    pub(super) listed_at: Option<Ticket>,
     /// The first and the last request for lists that changes of other namespaces' Gateways have made.
     parent_tickets: Option<(Ticket, Ticket)>,
     /// Whether a policy has changed since the batch last had all its lists.
@@ -131,7 +133,8 @@ impl RouteGate {
         if Kind::ROUTES.contains(&key.0) {
             batch.requests.record(key, [old, new], ticket);
         }
-        batch.controlled_objects.extend(controlled_objects(key, old, new));
+        let controlled = controlled_objects(key, old, new).into_iter();
+        keep_earliest(&mut batch.controlled_objects, controlled.map(|key| (key, ticket)));
         let attaching = may_reattach_routes(key.0, old, new).then(|| (key.clone(), ticket));
         keep_earliest(&mut batch.attaching_objects, attaching);
         let shared = change.shared_objects.into_iter().map(|key| (key, ticket));
@@ -252,12 +255,13 @@ impl RouteGate {
         }
     }
 
-    /// Calls `request_list` for the lists that new changes need. Returns the namespaces whose first batch has all its lists.
+    /// Calls `request_list` for the lists that new changes need. Returns the namespaces whose first batch has all its lists, and
+    /// those that have just joined their batches because of a policy.
     pub(super) fn advance(
         &mut self,
         now: Instant,
         mut request_list: impl FnMut(&WatchSource, Ticket),
-    ) -> BTreeSet<String> {
+    ) -> (BTreeSet<String>, Vec<String>) {
         for (source, ticket) in std::mem::take(&mut self.new_requests) {
             request_list(&source, ticket);
             self.policy_lists.entry(source).or_default().requested = ticket;
@@ -270,7 +274,7 @@ impl RouteGate {
                     .is_some_and(|list| list.answered >= *ticket)
             })
         };
-        let mut listed = BTreeSet::new();
+        let (mut listed, mut joined) = (BTreeSet::new(), Vec::new());
         for (namespace, Queue { front, back }) in &mut self.queues {
             if let Some(back) = back {
                 back.waiting_since.get_or_insert(now);
@@ -283,12 +287,14 @@ impl RouteGate {
                 has_lists(front) && (back.has_new_policy || follows_policy && has_lists(back))
             }) {
                 front.append(back);
+                joined.push(namespace.clone());
             }
             if has_lists(front) {
+                front.listed_at.get_or_insert(self.last_ticket);
                 listed.insert(namespace.clone());
             }
         }
-        listed
+        (listed, joined)
     }
 
     /// Appends the second batch of `namespace` to the first.
@@ -346,7 +352,7 @@ impl Batch {
         self.changes.extend(later.changes);
         keep_earliest(&mut self.shared_objects, later.shared_objects);
         self.requests.extend(later.requests);
-        self.controlled_objects.extend(later.controlled_objects);
+        keep_earliest(&mut self.controlled_objects, later.controlled_objects);
         keep_earliest(&mut self.attaching_objects, later.attaching_objects);
         self.last_ticket = later.last_ticket;
         if let Some(tickets) = later.parent_tickets {

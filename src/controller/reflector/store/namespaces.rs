@@ -22,8 +22,8 @@ impl Store {
         mut request_list: impl FnMut(&WatchSource, Ticket),
     ) {
         loop {
-            let listed = self.route_gate.advance(now, &mut request_list);
-            let plan = Relations::new(self, &listed, &|since| since + timeout <= now).plan();
+            let (listed, joined) = self.route_gate.advance(now, &mut request_list);
+            let plan = Relations::new(self, &listed, &|since| since + timeout <= now).plan(&joined);
             if plan.released.is_empty() && plan.joined.is_empty() {
                 break;
             }

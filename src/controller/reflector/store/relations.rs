@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 use weir_kubernetes::{
-    ChangedRequests, Dependencies, Kind, Manifest, Name, Overtaken, RouteMatches, Wait,
+    ChangedRequests, Cutoff, Dependencies, Kind, Manifest, Name, Overtaken, RouteMatches, Wait,
     changes_client_validation, controlled_objects, may_expose_routes, shared_objects,
 };
 
@@ -82,7 +82,7 @@ impl<'s> Relations<'s> {
     }
 
     /// Decides on the namespaces whose first batch has its lists. Those that wait only for each other apply together.
-    pub(super) fn plan(mut self) -> Plan {
+    pub(super) fn plan(mut self, joined_for_policy: &'s [String]) -> Plan {
         let batches = self.store.route_gate.batches();
         let (listed, mut awaiting_lists): (Vec<_>, Vec<_>) =
             batches.partition(|(namespace, ..)| self.listed.contains(*namespace));
@@ -109,6 +109,9 @@ impl<'s> Relations<'s> {
             .collect();
         awaited.retain(|namespace| !plan.released.contains(*namespace));
         plan.joined = self.group_of(awaited);
+        for namespace in joined_for_policy {
+            plan.joined.extend(self.partners_of(namespace));
+        }
         plan
     }
 
@@ -162,6 +165,20 @@ impl<'s> Relations<'s> {
         last_needed.into_keys().map(str::to_owned).collect()
     }
 
+    /// Returns the namespaces that wait for `namespace`, while it waits for their second batch. They join their batches when it
+    /// does so for a policy, because a later join would need another list, during which the policy can change again.
+    fn partners_of(&mut self, namespace: &'s str) -> Vec<String> {
+        let needed = self.group_of(vec![namespace]);
+        let batches = self.store.route_gate.batches();
+        let (own, mut others): (Vec<_>, Vec<_>) = batches
+            .filter(|(one, position, _)| *position == Position::Front && needed.contains(*one))
+            .partition(|(one, ..)| *one == namespace);
+        let blocked = own
+            .into_iter()
+            .flat_map(|own| self.take_blocked(&mut others, own, &mut Plan::default()));
+        blocked.map(|(one, ..)| one.to_owned()).collect()
+    }
+
     /// Whether a `wait` for a batch still lasts.
     fn blocks(&self, (namespace, _, batch): QueuedBatch<'s>, wait: Wait) -> bool {
         // A batch cannot apply before the one in front of it.
@@ -178,7 +195,9 @@ impl<'s> Relations<'s> {
         ticket: Ticket,
         earlier: QueuedBatch<'s>,
     ) -> (Wait, Overtaken) {
-        let ((namespace, ..), (other, _, other_batch)) = (later, earlier);
+        let ((namespace, _, batch), (other, _, other_batch)) = (later, earlier);
+        let listed_at = batch.listed_at.unwrap_or(0);
+        let cutoff = Cutoff { ticket, listed_at };
         let mut overtaken = Overtaken::default();
         let mut shared = other_batch.shared_objects.iter();
         if shared.any(|(key, earliest)| *earliest < ticket && self.depends_on(namespace, key)) {
@@ -189,13 +208,13 @@ impl<'s> Relations<'s> {
             true => Wait::Never,
             false => self
                 .requests_of(later)
-                .wait_for(ticket, &requests, |route| self.is_protected(route)),
+                .wait_for(cutoff, &requests, |route| self.is_protected(route)),
         };
         for (key, effect) in &*self.shared_changes_of(later) {
             if !self.depends_on(other, key) {
                 continue;
             }
-            let (routes, foreign_wait) = self.outdated_routes((other, &requests), key, ticket);
+            let (routes, foreign_wait) = self.outdated_routes((other, &requests), key, cutoff);
             if !matches!(effect, Effect::Withdraws) {
                 wait = wait.max(foreign_wait);
             }
@@ -248,8 +267,9 @@ impl<'s> Relations<'s> {
                 if let Some(ticket) = label_change {
                     requests.record_attachment(&route.key, &route.matches, *ticket);
                 }
-                if route.dependencies.is_controlled_by(&route.key, controlled) {
-                    requests.record_policy(&route.key, &route.matches);
+                let used = route.dependencies.with_route(&route.key);
+                for ticket in used.filter_map(|key| controlled.get(key)) {
+                    requests.record_policy(&route.key, &route.matches, *ticket);
                 }
             }
         }
@@ -280,39 +300,39 @@ impl<'s> Relations<'s> {
         let routes = self.protected_routes.entry(namespace.clone()).or_insert_with(|| {
             let policies = store.versions_in(namespace, Kind::POLICIES);
             let controlled = policies.flat_map(|(key, policy)| controlled_objects(&key, None, Some(policy)));
-            let controlled = controlled.collect();
+            let controlled: BTreeSet<_> = controlled.collect();
             let protected = store
                 .versions_in(namespace, Kind::ROUTES)
                 .filter(|(key, version)| {
                     let dependencies = store.dependencies_of([(key.clone(), *version)]);
                     dependencies.may_control_access(&store.objects)
-                        || dependencies.is_controlled_by(key, &controlled)
+                        || dependencies.with_route(key).any(|key| controlled.contains(key))
                 });
             protected.map(|(key, _)| key).collect()
         });
         routes.contains(route)
     }
 
-    /// Finds the routes that use `shared`, and are outdated by the changes of `namespace` before `ticket`. Returns those of that
+    /// Finds the routes that use `shared`, and are outdated by the changes of `namespace` before `cutoff`. Returns those of that
     /// namespace, and the wait for the others, which must not be closed for its sake.
     fn outdated_routes(
         &mut self,
         (namespace, requests): (&'s str, &ChangedRequests),
         shared: &ObjectKey,
-        ticket: Ticket,
+        cutoff: Cutoff,
     ) -> (BTreeSet<ObjectKey>, Wait) {
         let (mut own, mut wait) = (BTreeSet::new(), Wait::Never);
         if requests.is_empty() {
             return (own, wait);
         }
-        let affects_others = requests.adds_protected_match(ticket, |route| self.is_protected(route));
+        let affects_others = requests.adds_protected_match(cutoff, |route| self.is_protected(route));
         for RouteVersion {
             key,
             matches,
             dependencies,
         } in &*self.routes_of((!affects_others).then_some(namespace))
         {
-            if !(requests.outdates(ticket, (key, matches), |route| self.is_protected(route))
+            if !(requests.outdates(cutoff, (key, matches), |route| self.is_protected(route))
                 && dependencies.contains(shared))
             {
                 continue;

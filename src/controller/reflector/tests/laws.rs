@@ -227,13 +227,14 @@ fn a_namespace_neither_changes_nor_delays_the_routes_of_another() {
 }
 
 /// The kinds of objects through which a namespace affects the routes of others.
-const SHARED_KINDS: [Kind; 6] = [
+const SHARED_KINDS: [Kind; 7] = [
     Kind::Gateway,
     Kind::ListenerSet,
     Kind::Namespace,
     Kind::GatewayClass,
     Kind::Service,
     Kind::ReferenceGrant,
+    Kind::LimitPolicy,
 ];
 
 /// Returns a new version of an object of one of the [`SHARED_KINDS`].
@@ -254,6 +255,7 @@ fn shared_edit(kind: Kind, step: usize) -> Edit {
             json!({"controllerName": ControllerOptions::default().controller, "description": step.to_string()}),
         ),
         Kind::Service => ("infra/app", json!({"ports": [{"port": 80}, {"port": port}]})),
+        Kind::LimitPolicy => ("shop/limit", json!({"step": step})),
         _ => ("infra/other", json!({"to": [{"name": step.to_string()}]})),
     };
     object(kind, name, &spec)
@@ -262,7 +264,7 @@ fn shared_edit(kind: Kind, step: usize) -> Edit {
 #[test]
 fn a_stream_of_competing_changes_delays_each_by_only_a_few_lists() {
     let kinds = SHARED_KINDS.map(Some).into_iter().chain([None]);
-    for (seed, changing_kind) in seeds(42).zip(kinds.cycle()) {
+    for (seed, changing_kind) in seeds(48).zip(kinds.cycle()) {
         check_stream(seed, changing_kind);
     }
 }
@@ -279,6 +281,7 @@ fn check_stream(seed: u64, changing_kind: Option<Kind>) {
         _ => json!({"namespace": "infra", "name": "web"}),
     };
     let shares_service = matches!(changing_kind, Some(Kind::Service | Kind::ReferenceGrant));
+    let policy_step = rng.random_range(0..2 * LIST_STEPS);
     let mut waiting = Vec::new();
     for step in 0..20 * LIST_STEPS {
         for namespace in NAMESPACES.into_iter().filter(|_| rng.random()) {
@@ -290,7 +293,9 @@ fn check_stream(seed: u64, changing_kind: Option<Kind>) {
             waiting.push((step, edit.clone()));
             cluster.apply(edit);
         }
-        if let Some(kind) = changing_kind {
+        // The manual excludes that a policy and a route change during every list.
+        let is_due = |kind: &Kind| *kind != Kind::LimitPolicy || step % (2 * LIST_STEPS) == policy_step;
+        if let Some(kind) = changing_kind.filter(is_due) {
             cluster.apply(shared_edit(kind, step));
         }
         if step == LIST_STEPS {

@@ -185,8 +185,9 @@ fn attachments() -> [([Edit; 2], Edit); 2] {
     ]
 }
 
+/// The two kinds have separate watches, so their events can arrive in either order.
 #[test]
-fn the_removal_of_a_protected_rule_waits_only_for_an_earlier_change_that_attaches_its_replacement() {
+fn the_removal_of_a_protected_rule_waits_for_the_change_that_attaches_its_replacement() {
     for ([attaching, replacement], detaching) in attachments() {
         for is_attached_first in [true, false] {
             let old = admin_route("blog", true);
@@ -198,14 +199,97 @@ fn the_removal_of_a_protected_rule_waits_only_for_an_earlier_change_that_attache
             for namespace in ["infra", "blog"] {
                 cluster.finish_lists(namespace);
             }
-            assert_eq!(
-                is_applied(&cluster, Kind::HttpRoute, &Name::new("blog", "admin")),
-                !is_attached_first,
-                "{attaching:?}"
+            assert!(
+                !is_applied(&cluster, Kind::HttpRoute, &Name::new("blog", "admin")),
+                "{attaching:?}, first: {is_attached_first}"
             );
             cluster.settle();
         }
     }
+}
+
+#[test]
+fn a_gateway_that_starts_to_select_namespaces_waits_for_their_labels() {
+    let labeled = |labels| {
+        manifest(
+            Kind::Namespace,
+            "",
+            "shop",
+            json!({"metadata": {"labels": labels}}),
+        )
+    };
+    let selector = json!({"from": "Selector", "selector": {"matchLabels": {"gateway": "web"}}});
+    let listener =
+        json!({"name": "p80", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": selector}});
+    let spec = json!({"gatewayClassName": "weir", "listeners": [listener]});
+    let cart = |path: &str| route("shop/cart", "infra/web", &[rule(path, "shop", false)]);
+    let mut cluster = Cluster::new(false);
+    cluster.apply(route("shop/site", "infra/web", &[rule("/", "shop", false)]));
+    cluster.apply(labeled(json!({})));
+    cluster.settle();
+
+    cluster.advance_lists("shop");
+    cluster.apply(cart("/cart"));
+    cluster.apply(labeled(json!({"gateway": "web"})));
+    cluster.apply(object(Kind::Gateway, "infra/web", &spec));
+    for step in 0..12 {
+        cluster.advance_lists("shop");
+        assert_eq!(served(&cluster, ["/"]), [open("shop")], "step {step}");
+        cluster.apply(cart(&format!("/cart/{step}")));
+    }
+    assert!(is_applied(&cluster, Kind::Gateway, &Name::new("infra", "web")));
+}
+
+#[test]
+fn a_deletion_waits_for_a_late_change_of_a_plugin_but_not_for_a_stream_of_them() {
+    let plugin = |step: usize| {
+        let plugin = json!({"metadata": {}, "plugin": "ip-restriction", "config": {"deny": [format!("192.0.2.{step}")]}});
+        manifest(Kind::KongPlugin, "shop", "deny", plugin)
+    };
+    let (kind, name, site) = route("shop/site", "infra/web", &[rule("/", "shop", false)]);
+    let mut site = site.unwrap().to_value();
+    site["metadata"]["annotations"] = json!({"konghq.com/plugins": "deny"});
+    let mut cluster = cluster_with([
+        plugin(0),
+        (kind, name, Some(site.into())),
+        admin_route("blog", false),
+    ]);
+    let is_deleted = |cluster: &Cluster| is_applied(cluster, Kind::HttpRoute, &Name::new("blog", "admin"));
+
+    cluster.apply(deletion(Kind::HttpRoute, "blog/admin"));
+    for step in 1..=6 {
+        let cart = rule(&format!("/cart/{step}"), "shop", false);
+        cluster.apply(route("shop/cart", "infra/web", &[cart]));
+        cluster.apply(plugin(step));
+        if step == 1 {
+            cluster.finish_lists("infra");
+            cluster.finish_lists("blog");
+            assert!(!is_deleted(&cluster));
+        }
+        cluster.advance_lists("infra");
+        cluster.advance_lists("shop");
+    }
+    assert!(is_deleted(&cluster));
+}
+
+/// `blog` adds matches that win the requests of `shop`, so only `shop` waits for the other.
+#[test]
+fn a_namespace_whose_policy_and_route_keep_changing_does_not_delay_one_that_it_waits_for() {
+    let mut cluster = cluster_with([policy("shop/keys", &[])]);
+    for step in 0..24 {
+        let post = rule("/blog/post", "blog", true);
+        cluster.apply(route(&format!("blog/post-{step}"), "infra/web", &[post]));
+        let backend = ["shop", "infra"][step % 2];
+        cluster.apply(route("shop/site", "infra/web", &[rule("/", backend, true)]));
+        cluster.apply(object(Kind::LimitPolicy, "shop/limit", &json!({"step": step})));
+        cluster.advance_lists(["infra", "shop", "blog"][step % 3]);
+    }
+    assert!(is_applied(
+        &cluster,
+        Kind::HttpRoute,
+        &Name::new("blog", "post-6")
+    ));
+    cluster.settle();
 }
 
 #[test]
