@@ -151,11 +151,31 @@ pub(super) fn deletion(kind: Kind, name: &str) -> Edit {
     (kind, parse_name(name), None)
 }
 
-pub(super) fn gateway(name: &str, allowed: &str, ports: &[u16]) -> Edit {
-    let allowed = json!({"namespaces": {"from": allowed}});
+/// Returns listeners for routes from the `allowed` namespaces. `Selector` allows those with the label `gateway: web`.
+fn listeners(allowed: &str, ports: &[u16]) -> Value {
+    let allowed = json!({"namespaces": {"from": allowed, "selector": {"matchLabels": {"gateway": "web"}}}});
     let listener = |port| json!({"name": format!("p{port}"), "port": port, "protocol": "HTTP", "allowedRoutes": allowed});
-    let spec = json!({"gatewayClassName": "weir", "listeners": Value::from_iter(ports.iter().map(listener))});
+    ports.iter().map(listener).collect()
+}
+
+pub(super) fn gateway(name: &str, allowed: &str, ports: &[u16]) -> Edit {
+    let sets = json!({"namespaces": {"from": "All"}});
+    let spec =
+        json!({"gatewayClassName": "weir", "listeners": listeners(allowed, ports), "allowedListeners": sets});
     object(Kind::Gateway, name, &spec)
+}
+
+/// Returns a `ListenerSet` of the Gateway `infra/web`.
+pub(super) fn listener_set(name: &str, allowed: &str, ports: &[u16]) -> Edit {
+    let parent = json!({"namespace": "infra", "name": "web"});
+    let spec = json!({"parentRef": parent, "listeners": listeners(allowed, ports)});
+    object(Kind::ListenerSet, name, &spec)
+}
+
+/// Returns a Namespace whose label `gateway` has `value`.
+pub(super) fn labeled(namespace: &str, value: &str) -> Edit {
+    let object = json!({"metadata": {"labels": {"gateway": value}}});
+    (Kind::Namespace, Name::new("", namespace), Some(object.into()))
 }
 
 /// Returns a rule for `prefix` and the Service `app` in `backend`, which may require the policy `keys`.

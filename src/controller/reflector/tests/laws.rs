@@ -6,10 +6,11 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
-use weir_kubernetes::{ControllerOptions, Kind, Name, Objects};
+use weir_kubernetes::{ControllerOptions, Kind, Objects};
 
 use super::cluster::{
-    Answer, Cluster, Edit, NAMESPACES, answers, deletion, gateway, object, policy, route, rule, write,
+    Answer, Cluster, Edit, NAMESPACES, answers, deletion, gateway, labeled, listener_set, object, policy,
+    route, rule, write,
 };
 
 /// Returns the seeds to try; `WEIR_TEST_SEEDS` overrides their number for a longer search.
@@ -242,14 +243,8 @@ fn shared_edit(kind: Kind, step: usize) -> Edit {
     let port = 1000 + u16::try_from(step).unwrap();
     let (name, spec) = match kind {
         Kind::Gateway => return gateway("infra/web", "All", &[80, port]),
-        Kind::Namespace => {
-            let labeled = json!({"metadata": {"labels": {"step": step.to_string()}}});
-            return (kind, Name::new("", "shop"), Some(labeled.into()));
-        }
-        Kind::ListenerSet => (
-            "infra/set",
-            json!({"parentRef": {"name": "web"}, "listeners": [{"port": port}]}),
-        ),
+        Kind::ListenerSet => return listener_set("infra/set", "All", &[port]),
+        Kind::Namespace => return labeled("shop", &step.to_string()),
         Kind::GatewayClass => (
             "/weir",
             json!({"controllerName": ControllerOptions::default().controller, "description": step.to_string()}),

@@ -4,7 +4,10 @@ use serde_json::{Value, json};
 use weir_kubernetes::{ControllerOptions, Kind, Name};
 
 use super::STALL_TIMEOUT;
-use super::cluster::{Answer, Cluster, Edit, answers, deletion, gateway, object, policy, route, rule, write};
+use super::cluster::{
+    Answer, Cluster, Edit, answers, deletion, gateway, labeled, listener_set, object, policy, route, rule,
+    write,
+};
 
 fn open(namespace: &str) -> Answer {
     Answer::Open(format!("{namespace}_app_80"))
@@ -162,22 +165,13 @@ fn a_route_that_cannot_win_on_a_host_does_not_delay_its_protected_route() {
 
 /// Returns the objects that attach the protected route `shop/admin` in each way, with a change that may detach it.
 fn attachments() -> [([Edit; 2], Edit); 2] {
-    let labeled = |value| {
-        manifest(
-            Kind::Namespace,
-            "",
-            "shop",
-            json!({"metadata": {"labels": {"gateway": value}}}),
-        )
-    };
-    let set = object(
-        Kind::ListenerSet,
-        "shop/set",
-        &json!({"parentRef": {"namespace": "infra", "name": "web"}}),
-    );
+    let set = listener_set("shop/set", "Same", &[]);
     let on_set = json!({"parentRefs": [{"kind": "ListenerSet", "name": "set"}], "rules": [rule("/admin", "shop", true)]});
     [
-        ([labeled("yes"), admin_route("shop", true)], labeled("no")),
+        (
+            [labeled("shop", "web"), admin_route("shop", true)],
+            labeled("shop", "other"),
+        ),
         (
             [set, object(Kind::HttpRoute, "shop/admin", &on_set)],
             deletion(Kind::ListenerSet, "shop/set"),
@@ -210,28 +204,16 @@ fn the_removal_of_a_protected_rule_waits_for_the_change_that_attaches_its_replac
 
 #[test]
 fn a_gateway_that_starts_to_select_namespaces_waits_for_their_labels() {
-    let labeled = |labels| {
-        manifest(
-            Kind::Namespace,
-            "",
-            "shop",
-            json!({"metadata": {"labels": labels}}),
-        )
-    };
-    let selector = json!({"from": "Selector", "selector": {"matchLabels": {"gateway": "web"}}});
-    let listener =
-        json!({"name": "p80", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": selector}});
-    let spec = json!({"gatewayClassName": "weir", "listeners": [listener]});
     let cart = |path: &str| route("shop/cart", "infra/web", &[rule(path, "shop", false)]);
     let mut cluster = Cluster::new(false);
     cluster.apply(route("shop/site", "infra/web", &[rule("/", "shop", false)]));
-    cluster.apply(labeled(json!({})));
+    cluster.apply(labeled("shop", "other"));
     cluster.settle();
 
     cluster.advance_lists("shop");
     cluster.apply(cart("/cart"));
-    cluster.apply(labeled(json!({"gateway": "web"})));
-    cluster.apply(object(Kind::Gateway, "infra/web", &spec));
+    cluster.apply(labeled("shop", "web"));
+    cluster.apply(gateway("infra/web", "Selector", &[80]));
     for step in 0..12 {
         cluster.advance_lists("shop");
         assert_eq!(served(&cluster, ["/"]), [open("shop")], "step {step}");
