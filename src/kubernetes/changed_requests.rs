@@ -270,6 +270,13 @@ impl ChangedRequests {
         (self.before(cutoff)).any(|(route, _, change)| change.is_added && is_protected(route))
     }
 
+    /// Whether the changes before `cutoff` may attach or detach `route`.
+    #[must_use]
+    pub fn reattaches(&self, cutoff: Cutoff, route: &ObjectKey) -> bool {
+        (self.before(cutoff))
+            .any(|(changed_route, changed, _)| changed.is_reattached && changed_route == route)
+    }
+
     /// Whether the changes before `cutoff` withdraw or alter a match of one version of `route`, or give some of its requests to
     /// a protected route.
     pub fn outdates(
@@ -280,7 +287,7 @@ impl ChangedRequests {
     ) -> bool {
         self.before(cutoff).any(|(changed_route, changed, change)| {
             let takes = |one: &Requests| one.overlaps(changed) && !one.precedes(changed);
-            match changed_route == route && (changed.is_reattached || own.contains_key(changed)) {
+            match changed_route == route && own.contains_key(changed) {
                 true => change.is_removed || !change.is_new,
                 false => change.is_added && own.keys().any(takes) && is_protected(changed_route),
             }

@@ -261,7 +261,7 @@ impl RouteGate {
         &mut self,
         now: Instant,
         mut request_list: impl FnMut(&WatchSource, Ticket),
-    ) -> (BTreeSet<String>, Vec<String>) {
+    ) -> (BTreeSet<String>, BTreeSet<String>) {
         for (source, ticket) in std::mem::take(&mut self.new_requests) {
             request_list(&source, ticket);
             self.policy_lists.entry(source).or_default().requested = ticket;
@@ -274,7 +274,7 @@ impl RouteGate {
                     .is_some_and(|list| list.answered >= *ticket)
             })
         };
-        let (mut listed, mut joined) = (BTreeSet::new(), Vec::new());
+        let (mut listed, mut joined) = (BTreeSet::new(), BTreeSet::new());
         for (namespace, Queue { front, back }) in &mut self.queues {
             if let Some(back) = back {
                 back.waiting_since.get_or_insert(now);
@@ -287,7 +287,7 @@ impl RouteGate {
                 has_lists(front) && (back.has_new_policy || follows_policy && has_lists(back))
             }) {
                 front.append(back);
-                joined.push(namespace.clone());
+                joined.insert(namespace.clone());
             }
             if has_lists(front) {
                 front.listed_at.get_or_insert(self.last_ticket);

@@ -82,7 +82,7 @@ impl<'s> Relations<'s> {
     }
 
     /// Decides on the namespaces whose first batch has its lists. Those that wait only for each other apply together.
-    pub(super) fn plan(mut self, joined_for_policy: &'s [String]) -> Plan {
+    pub(super) fn plan(mut self, joined_for_policy: &'s BTreeSet<String>) -> Plan {
         let batches = self.store.route_gate.batches();
         let (listed, mut awaiting_lists): (Vec<_>, Vec<_>) =
             batches.partition(|(namespace, ..)| self.listed.contains(*namespace));
@@ -109,9 +109,7 @@ impl<'s> Relations<'s> {
             .collect();
         awaited.retain(|namespace| !plan.released.contains(*namespace));
         plan.joined = self.group_of(awaited);
-        for namespace in joined_for_policy {
-            plan.joined.extend(self.partners_of(namespace));
-        }
+        plan.joined.extend(self.partners_of(joined_for_policy));
         plan
     }
 
@@ -165,14 +163,14 @@ impl<'s> Relations<'s> {
         last_needed.into_keys().map(str::to_owned).collect()
     }
 
-    /// Returns the namespaces that wait for `namespace`, while it waits for their second batch. They join their batches when it
-    /// does so for a policy, because a later join would need another list, during which the policy can change again.
-    fn partners_of(&mut self, namespace: &'s str) -> Vec<String> {
-        let needed = self.group_of(vec![namespace]);
+    /// Returns the namespaces that wait for those that have `joined` their batches for a policy, and whose second batch these need.
+    /// They must join now, because a later join would need another list, during which the policy can change again.
+    fn partners_of(&mut self, joined: &'s BTreeSet<String>) -> Vec<String> {
+        let needed = self.group_of(joined.iter().map(String::as_str).collect());
         let batches = self.store.route_gate.batches();
         let (own, mut others): (Vec<_>, Vec<_>) = batches
             .filter(|(one, position, _)| *position == Position::Front && needed.contains(*one))
-            .partition(|(one, ..)| *one == namespace);
+            .partition(|(one, ..)| joined.contains(*one));
         let blocked = own
             .into_iter()
             .flat_map(|own| self.take_blocked(&mut others, own, &mut Plan::default()));
@@ -332,12 +330,13 @@ impl<'s> Relations<'s> {
             dependencies,
         } in &*self.routes_of((!affects_others).then_some(namespace))
         {
-            if !(requests.outdates(cutoff, (key, matches), |route| self.is_protected(route))
-                && dependencies.contains(shared))
-            {
+            let is_own = key.1.namespace == namespace;
+            let is_outdated = is_own && requests.reattaches(cutoff, key)
+                || requests.outdates(cutoff, (key, matches), |route| self.is_protected(route));
+            if !(is_outdated && dependencies.contains(shared)) {
                 continue;
             }
-            if key.1.namespace == namespace {
+            if is_own {
                 own.insert(key.clone());
             } else if dependencies
                 .services()

@@ -223,6 +223,30 @@ fn a_gateway_that_starts_to_select_namespaces_waits_for_their_labels() {
 }
 
 #[test]
+fn a_listener_set_of_a_stalled_namespace_does_not_hold_up_its_gateway() {
+    let on_set = |name, rule| {
+        let parent = json!({"kind": "ListenerSet", "namespace": "shop", "name": "set"});
+        object(
+            Kind::HttpRoute,
+            name,
+            &json!({"parentRefs": [parent], "rules": [rule]}),
+        )
+    };
+    let mut cluster = cluster_with([
+        listener_set("shop/set", "All", &[81]),
+        on_set("shop/admin", rule("/admin", "shop", true)),
+        on_set("blog/other", rule("/other", "shop", false)),
+    ]);
+    cluster.apply(listener_set("shop/set", "All", &[81, 82]));
+    cluster.apply(gateway("infra/web", "All", &[80, 8080]));
+    cluster.finish_lists("infra");
+    cluster.finish_lists("blog");
+    cluster.node.stall();
+    assert!(is_applied(&cluster, Kind::Gateway, &Name::new("infra", "web")));
+    cluster.settle();
+}
+
+#[test]
 fn a_deletion_waits_for_a_late_change_of_a_plugin_but_not_for_a_stream_of_them() {
     let plugin = |step: usize| {
         let plugin = json!({"metadata": {}, "plugin": "ip-restriction", "config": {"deny": [format!("192.0.2.{step}")]}});
