@@ -17,7 +17,7 @@ from page.cluster import ask
 from processes import Address, wait_until, weir_echo
 
 from . import accounts, bounded
-from .nodes import command, config_file
+from .nodes import admitted_in_turn, command, config_file
 
 LIMIT = 30
 
@@ -45,15 +45,8 @@ def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, rel
     all_have_leases = released >= (0, 3)
     customer, admitted = f"customer-{way}", 0
 
-    def asks(count: int) -> int:
-        """Requests that go round, each after all nodes know of the last one."""
-        passed = 0
-        for number in range(count):
-            passed += ask(cluster.listen[number % NODES], "/", x_customer=customer) == 200
-        return passed
-
     for step, admin in enumerate(cluster.admin):
-        admitted += asks(9)
+        admitted += admitted_in_turn(cluster, customer, 9)
         cluster.restart(step, to)
         _, told = command(newest, admin, "status")
         sees_all = "3 nodes" in told
@@ -67,9 +60,8 @@ def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, rel
         is_upgraded = to == newest and not is_mixed
         most = LIMIT if all_have_leases or is_upgraded else NODES * LIMIT - 1
         report.check(f"{way}, {step + 1} of 3: a burst is limited", LIMIT <= passed <= most, str(passed))
-    admitted += asks(12)
-    # On a busy machine one request may be faster than the count of the one before.
-    report.check(f"{way}: the limit held through the update", admitted in (LIMIT, LIMIT + 1), str(admitted))
+    admitted += admitted_in_turn(cluster, customer, 12)
+    report.equal(f"{way}: the limit held through the update", admitted, LIMIT)
 
 
 def update_and_roll_back(report: Report, cluster: Cluster, old: Path, new: Path) -> None:

@@ -11,7 +11,7 @@ from local_cluster import NODES, Cluster
 from page.cluster import ask
 from processes import Address, faked_clock, wait_until
 
-from .nodes import command, config_file
+from .nodes import admitted_in_turn, command, config_file
 
 LIMIT, USED = 60, 36
 HOUR_SECONDS = 3600
@@ -44,5 +44,7 @@ def roll(report: Report, cluster: Cluster, binaries: list[Path], is_suspended: b
         report.equal("the old version suspends the guarantee", code, 0)
     for step, binary in enumerate(binaries):
         cluster.restart(step % NODES, binary)
-        left = admitted(cluster.listen, f"customer-{step}", LIMIT)
+        customer = f"customer-{step}"
+        # Only bounded mode is exact while the nodes' counts differ.
+        left = admitted_in_turn(cluster, customer, LIMIT) if is_suspended else admitted(cluster.listen, customer, LIMIT)
         report.equal(f"{mode}, restart {step + 1} of {len(binaries)}: the balance is kept", left, LIMIT - USED)

@@ -1,4 +1,4 @@
-"""The configuration of the nodes that are upgraded, and the commands of either version."""
+"""The configuration of the nodes that are upgraded, and the commands and requests for either version."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ import json
 import subprocess
 from pathlib import Path
 
-from processes import Address, address_flags, log_file, url
+from local_cluster import NODES, Cluster
+from page.cluster import ask
+from processes import Address, address_flags, log_file, url, wait_until
 
 
 def config_file(upstream: Address, window: str, **sections: object) -> Path:
@@ -22,3 +24,18 @@ def command(binary: Path, admin: Address, *args: str) -> tuple[int, str]:
     argv = [str(binary), *args, *address_flags(admin=admin)]
     done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return done.returncode, done.stdout
+
+
+def counts_agree(cluster: Cluster) -> bool:
+    views = [{row["key"]: row["total"] for row in cluster.get(node, "/v1/limits")["limits"]} for node in range(NODES)]
+    return all(view == views[0] for view in views)
+
+
+def admitted_in_turn(cluster: Cluster, customer: str, requests: int) -> int:
+    """Sends requests to the nodes in turn, each after all nodes have counted the last one. Gossip is then exact."""
+    admitted = 0
+    for number in range(requests):
+        if ask(cluster.listen[number % NODES], "/", x_customer=customer) == 200:
+            admitted += 1
+            wait_until("all nodes have the same counts", lambda: counts_agree(cluster))
+    return admitted
