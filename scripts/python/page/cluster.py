@@ -80,10 +80,14 @@ def traffic(nodes: list[Node], fourth: str) -> None:
         for number in range(count):
             path = "/checkout" if number % 5 == 0 else "/"
             ask(nodes[number % len(nodes)].listen, path, x_customer=customer)
-    wait_until("every node has all counts", lambda: all(totals(node) == totals(nodes[0]) for node in nodes[1:]))
+    await_equal_counts([node.admin for node in nodes])
 
 
-def totals(node: Node) -> dict[tuple[str, str], int]:
-    """The hits that `node` knows of, by rule and counter key."""
-    with urllib.request.urlopen(url(node.admin) + "/v1/limits", timeout=10) as answer:
+def await_equal_counts(admins: list[Address]) -> None:
+    wait_until("every node has all counts", lambda: all(totals(admin) == totals(admins[0]) for admin in admins[1:]))
+
+
+def totals(admin: Address) -> dict[tuple[str, str], int]:
+    """The hits that the node at `admin` knows of, by rule and counter key."""
+    with urllib.request.urlopen(url(admin) + "/v1/limits", timeout=10) as answer:
         return {(counter["rule"], counter["key"]): counter["total"] for counter in json.load(answer)["limits"]}

@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 from local_cluster import NODES, Cluster
-from page.cluster import ask
-from processes import Address, address_flags, log_file, url, wait_until
+from page.cluster import ask, await_equal_counts
+from processes import Address, address_flags, log_file, url
 
 
 def config_file(upstream: Address, window: str, **sections: object) -> Path:
@@ -26,16 +26,11 @@ def command(binary: Path, admin: Address, *args: str) -> tuple[int, str]:
     return done.returncode, done.stdout
 
 
-def counts_agree(cluster: Cluster) -> bool:
-    views = [{row["key"]: row["total"] for row in cluster.get(node, "/v1/limits")["limits"]} for node in range(NODES)]
-    return all(view == views[0] for view in views)
-
-
 def admitted_in_turn(cluster: Cluster, customer: str, requests: int) -> int:
     """Sends requests to the nodes in turn, each after all nodes have counted the last one. Gossip is then exact."""
     admitted = 0
     for number in range(requests):
         if ask(cluster.listen[number % NODES], "/", x_customer=customer) == 200:
             admitted += 1
-            wait_until("all nodes have the same counts", lambda: counts_agree(cluster))
+            await_equal_counts(cluster.admin)
     return admitted
