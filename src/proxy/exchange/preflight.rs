@@ -45,7 +45,7 @@ pub(super) struct Preflight<'r, 'c> {
     context: &'r RequestContext<'c>,
     path: &'r RequestPath<'r>,
     request: &'r MatchInput<'r>,
-    /// The results of the searches so far, each of which can visit hundreds of routes.
+    /// The results of the searches so far, each of which can visit hundreds of routes. A URL without conditions on headers needs none.
     found: Vec<PossibleRoutes<'c>>,
 }
 
@@ -80,6 +80,10 @@ impl<'r, 'c> Preflight<'r, 'c> {
         let options = self.route_without_headers(method);
         if self.context.is_forward_auth || options.is_some_and(lists_options) {
             return None;
+        }
+        if !self.has_header_conditions() {
+            let route = self.route_without_headers(announced);
+            return route.filter(|route| self.answers_preflights(*route));
         }
         let requested = self.requested_headers();
         self.search([announced], &requested, None);
@@ -138,13 +142,18 @@ impl<'r, 'c> Preflight<'r, 'c> {
             self.found.clear();
         }
         let requested = self.requested_headers();
-        self.search(announced, &requested, fallback);
+        let has_header_conditions = self.has_header_conditions();
+        if has_header_conditions {
+            self.search(announced, &requested, fallback);
+        }
         let refusing = announced.and_then(|method| self.refusing_route(method, cors, &requested, fallback));
         let Some(cors) = refusing.map_or(Some(cors), |route| self.cors(route).or(fallback)) else {
             return HeaderMap::new();
         };
         let methods = || COMMON_METHODS.iter().chain(cors.methods()).chain(announced);
-        self.search(methods(), &requested, fallback);
+        if has_header_conditions {
+            self.search(methods(), &requested, fallback);
+        }
         let mut headers = cors.preflight_headers(self.request.headers, |method| {
             self.refusing_route(method, cors, &requested, fallback).is_none()
         });
@@ -153,15 +162,17 @@ impl<'r, 'c> Preflight<'r, 'c> {
         };
         // POST needs no listing, so a cached answer would let it through with these headers, such as `Content-Type`.
         let refusing = self.refusing_route(&Method::POST, cors, &requested, fallback);
-        let allowed = header_names(Some(allowed));
-        if allowed != requested {
-            self.found.clear();
-            self.search(methods(), &allowed, fallback);
+        let mut may_cache = refusing.is_none_or(|route| self.config(route).upstreams().next().is_none());
+        if may_cache && has_header_conditions {
+            let allowed = header_names(Some(allowed));
+            if allowed != requested {
+                self.found.clear();
+                self.search(methods(), &allowed, fallback);
+            }
+            let mut found = self.found.iter();
+            may_cache = !found.any(|it| self.can_select_stricter_route(it, cors, &requested, fallback));
         }
-        if refusing.is_some_and(|route| self.config(route).upstreams().next().is_some())
-            || (self.found.iter())
-                .any(|routes| self.can_select_stricter_route(routes, cors, &requested, fallback))
-        {
+        if !may_cache {
             headers.insert(ACCESS_CONTROL_MAX_AGE, 0_u32.into());
         }
         headers
@@ -175,10 +186,10 @@ impl<'r, 'c> Preflight<'r, 'c> {
         requested: &HeaderNames,
         fallback: Option<&Cors>,
     ) -> Option<MatchedRoute<'c>> {
-        let routes = self.routes_of(method)?;
-        let route = self
-            .route_by_headers(routes, method, fallback)
-            .or(routes.without_headers);
+        let route = match self.routes_of(method) {
+            Some(routes) => (self.route_by_headers(routes, method, fallback)).or(routes.without_headers),
+            None => self.route_without_headers(method),
+        };
         route
             .filter(|route| self.is_stricter(self.cors(*route).or(fallback), answering, &[method], requested))
     }
@@ -296,7 +307,7 @@ impl<'r, 'c> Preflight<'r, 'c> {
             };
             // Other readings of the path can have routes that list the method.
             let is_unlisted = !shared.paths.may_have_readings(self.path)
-                && !shared.route_table().router.lists_method(&lookup);
+                && !(shared.route_table().router).has_conditions(&lookup, |it| it.methods.contains(method));
             if let Some(routes) = self
                 .found
                 .iter_mut()
@@ -370,6 +381,11 @@ impl<'r, 'c> Preflight<'r, 'c> {
             true => shared.route_table().resolve(self.path, lookup).ok()??.matched,
             false => shared.route(lookup)?.1,
         })
+    }
+
+    fn has_header_conditions(&self) -> bool {
+        let table = self.context.shared().route_table();
+        table.has_header_conditions(self.path, self.request)
     }
 
     fn requested_headers(&self) -> HeaderNames {

@@ -237,10 +237,10 @@ impl Router {
         found.into_inner()
     }
 
-    /// Returns whether a match that `request` could have lists its method. All methods without such a match have the same routes.
-    pub fn lists_method(&self, request: &MatchInput<'_>) -> bool {
-        let lists = |index: usize| self.candidates[index].conditions.methods.contains(request.method);
-        self.find_first(request, lists).is_some()
+    /// Returns whether `is_wanted` accepts the conditions of any match for the listener, host and path of `request`.
+    pub fn has_conditions(&self, request: &MatchInput<'_>, is_wanted: impl Fn(&RouteMatch) -> bool) -> bool {
+        let accepts = |index: usize| is_wanted(&self.candidates[index].conditions);
+        self.find_first(request, accepts).is_some()
     }
 
     /// Offers `is_match` the index of each match for the listener, host and path of `request`, in order of precedence.

@@ -111,10 +111,33 @@ impl<'c> RouteTable<'c> {
         request: &MatchInput<'_>,
         is_unknown: impl Fn(&HeaderName) -> bool + Copy,
     ) -> Vec<&'c MatchCandidate> {
-        let mut found = self.router.find_by_unknown_headers(request, is_unknown);
+        let mut found = Vec::new();
+        self.for_each_lookup(path, request, |router, lookup| {
+            found.extend(router.find_by_unknown_headers(lookup, is_unknown));
+        });
+        found
+    }
+
+    /// Returns whether a match for any reading of `path` has a condition on a header, whatever its methods are.
+    pub(crate) fn has_header_conditions(self, path: &RequestPath<'_>, request: &MatchInput<'_>) -> bool {
+        let mut is_found = false;
+        self.for_each_lookup(path, request, |router, lookup| {
+            is_found = is_found || router.has_conditions(lookup, |it| !it.headers.is_empty());
+        });
+        is_found
+    }
+
+    /// Calls `visit` with each reading of `path` and the router for it, starting with the literal one.
+    fn for_each_lookup(
+        self,
+        path: &RequestPath<'_>,
+        request: &MatchInput<'_>,
+        mut visit: impl FnMut(&'c Router, &MatchInput<'_>),
+    ) {
+        visit(self.router, request);
         let syntaxes = path.syntaxes();
         if !self.index.may_have_readings(path) || is_too_costly(request.path, syntaxes.len()) {
-            return found;
+            return;
         }
         for syntax in std::iter::once(PathSyntax::LITERAL).chain(syntaxes) {
             let read = syntax.read(request.path);
@@ -123,12 +146,10 @@ impl<'c> RouteTable<'c> {
                 let folded = table.comparison.fold(&read);
                 let toggled = toggle_trailing_slash(&folded).filter(|_| self.index.is_tolerant);
                 for path in [&*folded].into_iter().chain(toggled.as_deref()) {
-                    found
-                        .extend(router.find_by_unknown_headers(&MatchInput { path, ..*request }, is_unknown));
+                    visit(router, &MatchInput { path, ..*request });
                 }
             }
         }
-        found
     }
 
     /// Looks up `request`, whose path has been read with `syntax`, under each comparison.

@@ -122,14 +122,14 @@ impl Cors {
         request: &HeaderMap,
         names: &HeaderNames,
     ) -> bool {
-        !other.allows_origin(request)
-            || (self.allows_origin(request)
-                && methods.iter().all(|method| self.allows_method(method))
-                && match other.listed_headers() {
-                    Some(granted) => self.listed_headers() == Some(granted) || self.allows_headers(granted),
-                    None => self.allows_headers(names),
-                }
-                && (self.allows_credentials() || !other.allows_credentials()))
+        let allows_all = self.allows_origin(request)
+            && methods.iter().all(|method| self.allows_method(method))
+            && match other.listed_headers() {
+                Some(granted) => self.listed_headers() == Some(granted) || self.allows_headers(granted),
+                None => self.allows_headers(names),
+            }
+            && (self.allows_credentials() || !other.allows_credentials());
+        allows_all || !other.allows_origin(request)
     }
 
     /// Returns the response headers for a preflight with the headers in `request`. Lists only the methods that `is_allowed` accepts.
