@@ -56,7 +56,7 @@ pub(super) async fn waiting_warning(node: &mut AdminClient) -> Option<String> {
             awaited = listed
                 .map(|member| sanitize(&member.node_id).to_string())
                 .collect();
-            if roster.bounded && awaited.is_empty() {
+            if awaited.is_empty() {
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -144,7 +144,31 @@ fn describe_share(share: &ShareView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_switch_does_not_wait_for_a_roster_if_no_rule_is_bounded() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut node = AdminClient::new(&listener.local_addr().unwrap().to_string(), None).unwrap();
+        let body = r#"{"bounded": false, "members": [], "shares": [], "inherited": [], "wills": []}"#;
+        let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        let server = async {
+            let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+            let mut requests = 0;
+            while let Ok(Some(line)) = lines.next_line().await {
+                if line.is_empty() {
+                    requests += 1;
+                    lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+                }
+            }
+            requests
+        };
+        let client = async move { waiting_warning(&mut node).await };
+        assert_eq!(tokio::join!(client, server), (None, 1));
+    }
 
     #[test]
     fn a_listing_names_who_is_missing_and_why_there_is_no_share() {

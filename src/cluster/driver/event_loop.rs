@@ -408,6 +408,8 @@ impl Driver {
                     .send_answer(&inquiry, answer.encode(self.transport.is_encrypted()));
             }
             DriverCommand::GetEscrowStatus(reply) => {
+                // The status must reflect a switch of the mode that this node has just acknowledged.
+                self.poll();
                 let _ = reply.send(self.escrow.status());
             }
             DriverCommand::ForgetNode(node, reply) => {

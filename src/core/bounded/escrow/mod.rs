@@ -38,8 +38,7 @@ const BLOCKED_SHARE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const HANDOFF_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// The extra time that rows are kept after their window ends, on top of the maximum clock skew. It allows for late messages.
 const ROW_RETENTION_MARGIN: Duration = Duration::from_secs(1);
-/// The interval at which the periods of bounded rules are read. Polling is sufficient, because a switch to bounded mode is
-/// announced seconds ahead.
+/// The interval at which the periods of bounded rules are read while the mode is unchanged.
 const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for other time-based work, such as forgetting dead members.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -204,9 +203,9 @@ impl Escrow {
     }
 
     /// Reads the periods of the bounded rules from `limiter`, and applies `applied_mode`. Does nothing and returns `false` if
-    /// the polling interval has not elapsed.
+    /// the mode is unchanged and the polling interval has not elapsed.
     pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
-        let is_due = now.monotonic >= self.next_rules_poll_at;
+        let is_due = applied_mode != self.applied_mode || now.monotonic >= self.next_rules_poll_at;
         if is_due {
             self.next_rules_poll_at = now.monotonic + RULES_POLL_INTERVAL;
             self.handle_rules(limiter.bounded_periods(now.wall), applied_mode, now.wall);

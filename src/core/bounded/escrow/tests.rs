@@ -2,7 +2,7 @@ use std::net::SocketAddr;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use weir_rules::{KeyHash, Window};
+use weir_rules::{GossipSendThresholds, KeyHash, Window};
 
 use super::modes::ModeHistory;
 use super::*;
@@ -274,6 +274,22 @@ fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counte
         .map(|member| member.replica.node.as_str())
         .collect();
     assert_eq!(names, ["a", "c"]);
+}
+
+#[test]
+fn a_new_mode_does_not_wait_for_the_polling_interval() {
+    let mut escrow = Node::new("a", 12_000, 1, GOSSIP_MODE).escrow;
+    let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, GossipSendThresholds::default(), 64);
+    let now = Now {
+        monotonic: Duration::ZERO,
+        wall: UnixMillis(12_000),
+    };
+    let switch = announced_mode(1, SyncMode::Bounded, 17_000);
+    let modes = [GOSSIP_MODE, GOSSIP_MODE, switch, switch];
+    assert_eq!(
+        modes.map(|mode| escrow.look_at_rules(&limiter, mode, now)),
+        [true, false, true, false]
+    );
 }
 
 #[test]
