@@ -237,7 +237,8 @@ impl Router {
         found.into_inner()
     }
 
-    /// Returns whether `is_wanted` accepts the conditions of any match for the listener, host and path of `request`.
+    /// Returns whether `is_wanted` accepts the conditions of any match for the listener, host and path of `request`. A regular
+    /// expression counts as a match for every path, so that none is run.
     pub fn has_conditions(&self, request: &MatchInput<'_>, is_wanted: impl Fn(&RouteMatch) -> bool) -> bool {
         let accepts = |index: usize| is_wanted(&self.candidates[index].conditions);
         self.find_first(request, accepts).is_some()
