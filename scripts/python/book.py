@@ -3,8 +3,6 @@
 The pages are written for the repository. The book gets copies, in which links to other files lead to the repository.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

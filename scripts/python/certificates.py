@@ -1,7 +1,5 @@
 """A certificate for a TLS listener under test."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path

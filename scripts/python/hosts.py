@@ -3,8 +3,6 @@
 Nodes start as the systemd unit starts them. scripts/suites/release tests the package and the unit themselves.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

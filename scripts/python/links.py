@@ -1,7 +1,5 @@
 """Whether every link of the documentation leads to a page that is there, and to a heading that it has."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A mock of the OpenAI and Anthropic APIs, which keeps its own account of tokens and money for each team."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

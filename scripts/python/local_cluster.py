@@ -1,7 +1,5 @@
 """Nodes on loopback with encrypted gossip, which keep their addresses across restarts."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.request

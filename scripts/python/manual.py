@@ -5,8 +5,6 @@ Shell blocks run in bash, and in an interactive zsh with default settings.
 A block that fits none of these fails, unless `ELSEWHERE` or `NOT_RUN` lists it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

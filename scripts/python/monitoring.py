@@ -1,7 +1,5 @@
 """A real Prometheus in front of nodes in which everything goes wrong that an alert is for, and of healthy ones."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """Deliberate faults in the limiter, each with the default test that must catch it. See scripts/mutations."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

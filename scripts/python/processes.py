@@ -1,7 +1,5 @@
 """Processes under test: started on free loopback ports, awaited, measured, and ended by their own pid."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -19,10 +17,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 Address = tuple[str, int]
-T = TypeVar("T")
 
 LOOPBACK = "127.0.0.1"
 START_SECONDS = 60.0
@@ -76,7 +73,7 @@ def free_address() -> Address:
     raise RuntimeError("no free port")
 
 
-def wait_until(what: str, condition: Callable[[], T | None], seconds: float = START_SECONDS) -> T:
+def wait_until[T](what: str, condition: Callable[[], T | None], seconds: float = START_SECONDS) -> T:
     """Asks `condition` until it answers something, and returns that."""
     deadline = time.monotonic() + seconds
     while True:

@@ -1,7 +1,5 @@
 """Runs the examples that docs/keep-your-proxy.md lists as they are written, with loopback addresses and free ports."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

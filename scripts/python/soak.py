@@ -1,7 +1,5 @@
 """Runs one node under mixed long-lived traffic and reloads. The workloads are in scripts/go/workloads.go."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """Runs the Go clients and servers of scripts/go."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ load generator, and those share another CPU with the upstream. In the cases `thr
 turns, and the results require an idle machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

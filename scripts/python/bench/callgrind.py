@@ -1,7 +1,5 @@
 """Runs a process under callgrind and reads its profiles (https://valgrind.org/docs/manual/cl-format.html)."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections import Counter

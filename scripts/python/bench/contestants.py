@@ -2,8 +2,6 @@
 by client address that is counted and never reached, the same forwarding headers, and metrics. One worker each.
 """
 
-from __future__ import annotations
-
 import atexit
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Envoy with envoyproxy/ratelimit and Redis: the contestant that, like Weir, enforces one limit across a cluster."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 from pathlib import Path

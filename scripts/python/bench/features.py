@@ -1,7 +1,5 @@
 """The features that a workload needs, configured alike in each proxy."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Measures the resident anonymous memory of a node with a large configuration."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """What a request costs Weir as connections, routes, rules, clients and workers grow: one of them at a time."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import socket

@@ -1,7 +1,5 @@
 """What the nodes of a cluster take while no client asks."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from pathlib import Path

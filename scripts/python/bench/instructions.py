@@ -3,8 +3,6 @@
 Each load runs twice, the second time with twice the requests. The difference excludes opening and closing connections.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

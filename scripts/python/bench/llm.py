@@ -1,7 +1,5 @@
 """Measures the accuracy and the overhead of `hits.usage`."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """Runs the load generators, and measures the CPU time of the proxies."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

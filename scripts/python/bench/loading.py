@@ -1,7 +1,5 @@
 """Measures how the time to load a configuration grows with its size."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Resident memory per idle client connection, without TLS."""
 
-from __future__ import annotations
-
 import http.client
 import socket
 import struct

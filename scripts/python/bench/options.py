@@ -1,7 +1,5 @@
 """Command line options and process settings that the benchmarks share."""
 
-from __future__ import annotations
-
 import argparse
 import resource
 from collections.abc import Callable

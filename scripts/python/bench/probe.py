@@ -1,7 +1,5 @@
 """Whether a contestant does all that it is measured with."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from email.parser import BytesHeaderParser

@@ -1,7 +1,5 @@
 """Holds each proxy of docs/keep-your-proxy.md at a fixed rate. Fails on an error, or if the cost per request grows."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """Tables and JSON of what was measured."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from statistics import median
 from typing import Any

@@ -4,8 +4,6 @@ Each request also goes to a reference proxy that calls Redis, and to a Weir node
 whose CPU time is subtracted. Other work on the machine therefore slows all four alike.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import math

@@ -1,7 +1,5 @@
 """Traefik with Weir, beside Traefik with its own Redis limiter. All servers of a contestant share one core."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

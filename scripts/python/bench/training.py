@@ -1,7 +1,5 @@
 """Traffic for a build that counts what it runs. More kinds than are measured: what is missing here is not made fast."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The workloads of the comparison, and Weir's target for each relative to the better of HAProxy and nginx."""
 
-from __future__ import annotations
-
 from . import features
 from .contestants import BODIES, HOST, PATH, ROUTE, scratch
 from .features import Features

@@ -1,7 +1,5 @@
 """Attacks on HTTP/2: each ends in a closed connection, flat memory, and another client that was served meanwhile."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import urllib.request

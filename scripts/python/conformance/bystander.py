@@ -1,7 +1,5 @@
 """What an attack must leave true: memory is flat, and another client is served meanwhile."""
 
-from __future__ import annotations
-
 import threading
 import time
 from http.client import HTTPConnection, HTTPException

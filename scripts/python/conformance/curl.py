@@ -1,7 +1,5 @@
 """One exchange by curl, as a client of any version of HTTP would have it."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Frames of HTTP/2 as no honest client would send them, and a connection that floods a gateway with them."""
 
-from __future__ import annotations
-
 import select
 import socket
 import time

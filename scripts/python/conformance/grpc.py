@@ -4,8 +4,6 @@ Messages are plain bytes, so nothing has to be generated. Each check runs with t
 itself, without it.
 """
 
-from __future__ import annotations
-
 import queue
 import tempfile
 import threading

@@ -3,8 +3,6 @@
 `docs/internals/conformance.md` lists the cases that may fail, and why; the suite holds the gateway to that list.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -4,8 +4,6 @@ The oracle is httpbin itself: asked directly, it says what status, fields and bo
 httplint then judges every response, and may find nothing that it does not find in httpbin's own.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """nginx and Weir get the same requests with each pair of settings in docs/from-nginx.md, and must answer alike."""
 
-from __future__ import annotations
-
 import re
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """wrk and h2load: as many requests as the machine gives, and every one has to be answered."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """Traefik, Caddy, HAProxy, nginx and an application run the examples of docs/keep-your-proxy.md against three nodes."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import os
@@ -18,14 +16,13 @@ from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPConnection, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, TypeVar
+from typing import Any
 
 from processes import LOOPBACK, Address, Process, http_status, root, wait_until
 from proxy_examples import CDN, HOP, NODES, TOKENS, Deployment, await_serving, examples, failing_closed
 
 from .report import Report
 
-T = TypeVar("T")
 LIMIT = 5
 LIMITED = [200] * LIMIT + [429] * LIMIT
 BURST = 30
@@ -155,7 +152,7 @@ def send(address: Address, client: str, path: str, headers: dict[str, str], body
         connection.close()
 
 
-def at_once(count: int, call: Callable[[int], T]) -> list[T]:
+def at_once[T](count: int, call: Callable[[int], T]) -> list[T]:
     barrier = threading.Barrier(count)
 
     def one(index: int) -> T:

@@ -1,7 +1,5 @@
 """What the suites found."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import time

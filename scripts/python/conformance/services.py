@@ -3,8 +3,6 @@
 They run the files of docs/examples, with free ports and a window of a year, so that none ends in between.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

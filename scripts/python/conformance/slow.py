@@ -1,7 +1,5 @@
 """slowhttptest: clients that send or read as slowly as they can, to hold on to what a gateway has few of."""
 
-from __future__ import annotations
-
 import csv
 import re
 import socket

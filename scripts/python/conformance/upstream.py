@@ -1,7 +1,5 @@
 """An upstream with large bodies: `/bytes/N` sends N bytes, and a POST is answered with the digest of its body."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

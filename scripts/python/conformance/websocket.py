@@ -3,8 +3,6 @@
 The same cases run against that server directly: what fails only through the gateway is the gateway's.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from dataclasses import dataclass

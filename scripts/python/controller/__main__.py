@@ -1,7 +1,5 @@
 """Runs the named parts against one control plane; fails if any check does."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

@@ -1,7 +1,5 @@
 """A small client for the Kubernetes API."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl
@@ -44,7 +42,7 @@ class Api:
             self._local.connection.request(method, path, None if body is None else json.dumps(body).encode(), headers)
             response = self._local.connection.getresponse()
             content: bytes = response.read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             self._local.connection = None
             raise
         if response.status >= 400:

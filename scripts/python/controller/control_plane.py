@@ -1,7 +1,5 @@
 """etcd and kube-apiserver, with the CRDs and with Weir's RBAC rules from deploy/. No other controller runs."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os
@@ -59,7 +57,7 @@ class ControlPlane:
     def _is_ready(self) -> bool:
         try:
             return self.api.call("GET", "/readyz") == b"ok"
-        except (ApiError, OSError, http.client.HTTPException):
+        except ApiError, OSError, http.client.HTTPException:
             return False
 
     def kill(self) -> None:

@@ -1,7 +1,5 @@
 """The API server accepts every example rule as a LimitPolicy, and `weir check --manifests` rejects what it rejects."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A proxy in front of the API server, which can delay or refuse the lists of Weir's policies."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

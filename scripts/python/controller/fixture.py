@@ -1,7 +1,5 @@
 """A namespace with a Gateway and two backends, and the Weir processes that serve it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import threading

@@ -1,7 +1,5 @@
 """Gateways, ListenerSets and Ingresses are served, and the API server accepts their statuses and Services."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 
 from . import objects

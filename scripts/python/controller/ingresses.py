@@ -1,7 +1,5 @@
 """Ingresses of ingress-nginx keep their limits and their protection while other objects come and go."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 from processes import wait_until
 

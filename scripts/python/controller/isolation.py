@@ -1,7 +1,5 @@
 """Neither an invalid object nor a condition of the pod blocks the updates of other objects."""
 
-from __future__ import annotations
-
 import os
 import socket
 

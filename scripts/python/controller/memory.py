@@ -1,7 +1,5 @@
 """Unreferenced ConfigMaps and Secrets cost neither memory nor disk."""
 
-from __future__ import annotations
-
 import base64
 
 from conformance.report import Report

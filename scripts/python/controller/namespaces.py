@@ -1,7 +1,5 @@
 """One namespace's mistakes and churn leave the routes of another alone, on a host that they share."""
 
-from __future__ import annotations
-
 import itertools
 
 from conformance.report import Report

@@ -1,7 +1,5 @@
 """Builders for the objects that the tests apply."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from .api import Object

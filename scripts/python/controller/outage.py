@@ -1,7 +1,5 @@
 """Pods keep serving without the API server, and another pod takes over from the leader."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 
 from . import objects

@@ -1,7 +1,5 @@
 """Policies decide like the configuration file, and a node starts without the RoutePolicy CRD or its permissions."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Limits and authentication hold across pods, and do not disappear because of an error."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 from processes import wait_until
 

@@ -4,8 +4,6 @@ Every state of the API server refuses `REFUSED` and serves `SERVED`. No pod may 
 latter while the API server is healthy.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Random changes and restarts never open a protected route. WEIR_SEED repeats the steps of a run."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import os
@@ -157,7 +155,7 @@ class Scenario:
         try:
             connection.request("GET", f"/{route}", headers=headers)
             return connection.getresponse().status
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return 0
         finally:
             connection.close()

@@ -1,7 +1,5 @@
 """Startup and one change with 10,000 Ingress paths that each have their own regular expression and rewrite."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 
 from . import objects

@@ -1,7 +1,5 @@
 """Scenarios modeled on github.com/howardjohn/gateway-api-bench, and startup with many Kong plugins."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Switching a route between Services fails no request."""
 
-from __future__ import annotations
-
 import statistics
 import time
 

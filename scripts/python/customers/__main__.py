@@ -1,7 +1,5 @@
 """Runs the parts that the arguments name, or all."""
 
-from __future__ import annotations
-
 import sys
 
 from . import credentials, keys, many_keys, outages, policies, recipes, scale

@@ -1,7 +1,5 @@
 """Plants a marker in every kind of credential, and searches everything that three nodes show, save or send."""
 
-from __future__ import annotations
-
 import base64
 import csv
 import hashlib

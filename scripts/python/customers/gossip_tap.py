@@ -1,7 +1,5 @@
 """A cluster whose gossip passes through a relay, which decrypts and keeps every datagram."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import select

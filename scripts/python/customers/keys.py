@@ -1,7 +1,5 @@
 """Self-service API keys on three nodes, against a service and an upstream that keep their own counts."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import signal

@@ -1,7 +1,5 @@
 """The memory of the authentication cache under a million valid keys."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """The self-service example on three nodes, while its backend hangs, fails and restarts in a random order."""
 
-from __future__ import annotations
-
 import http.client
 import os
 import random

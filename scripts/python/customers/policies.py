@@ -1,7 +1,5 @@
 """Runs the published policies of docs/examples/policies on three nodes, and reloads an address file."""
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import itertools

@@ -1,7 +1,5 @@
 """Runs the `console` blocks of docs/customers.md and docs/recipes.md in order, on three nodes with free ports."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Usage reports and runtime limits for many clients."""
 
-from __future__ import annotations
-
 import csv
 import http.client
 import json

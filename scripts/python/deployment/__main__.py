@@ -1,7 +1,5 @@
 """Runs the parts that the command line names; fails if any check does."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

@@ -1,7 +1,5 @@
 """Whether kustomize and Helm come to the same, and the overlays differ by the sync mode alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

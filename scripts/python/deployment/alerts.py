@@ -1,7 +1,5 @@
 """Whether the alerts select what the monitors have scraped, tell clusters apart, and cover urgent findings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatch

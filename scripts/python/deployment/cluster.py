@@ -1,7 +1,5 @@
 """A Kubernetes API that knows some objects and changes none, for what a chart makes of what is there."""
 
-from __future__ import annotations
-
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,7 +1,5 @@
 """The compose file and the manifests, run in containers by Podman, with one limit across them."""
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

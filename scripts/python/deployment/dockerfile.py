@@ -1,7 +1,5 @@
 """The top-level Dockerfile and Compose file, as `docker compose up --build` uses them. Podman is the engine."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

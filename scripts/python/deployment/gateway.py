@@ -1,7 +1,5 @@
 """What the gateway makes of a manifest: its container's arguments, environment and files, given to `weir check`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

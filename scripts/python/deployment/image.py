@@ -1,7 +1,5 @@
 """The image that is released: small, shut, and the same wherever it is built."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Whether what docs/kubernetes.md tells people to do works, and spares what others have."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The manifests and the chart: by schemas, linters, rules of our own, and against each other."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What the sources in `deploy/` come to: lists of Kubernetes objects, from kustomize and from Helm."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import sys

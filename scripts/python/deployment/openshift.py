@@ -1,7 +1,5 @@
 """The chart under OpenShift's restricted profile, which rejects a pod that names its user or group."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from conformance.report import Report

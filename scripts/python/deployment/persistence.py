@@ -1,7 +1,5 @@
 """Persistent storage: the snapshot settings that the chart accepts, and upgrades of running releases."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Callable

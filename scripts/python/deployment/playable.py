@@ -1,7 +1,5 @@
 """What Podman takes of a rendered manifest: it plays pods, and knows less than Kubernetes."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Podman, with storage and networks of its own under `target/`: nobody else's containers are touched."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

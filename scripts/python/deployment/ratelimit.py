@@ -1,7 +1,5 @@
 """The image as a replacement for that of envoyproxy/ratelimit."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from functools import partial

@@ -1,7 +1,5 @@
 """What the chart makes of several releases, and of one that runs."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

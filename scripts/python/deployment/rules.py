@@ -1,7 +1,5 @@
 """What has to hold between the objects of a manifest, which no schema knows. Each rule comes with a way to break it."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

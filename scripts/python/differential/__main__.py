@@ -1,7 +1,5 @@
 """Compares each scenario's results with the fault table of docs/reliability.md."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -1,7 +1,5 @@
 """Plays a scenario on real processes. The upstream counts the admitted requests."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import signal

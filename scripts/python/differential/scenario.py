@@ -1,7 +1,5 @@
 """Generates rules, requests and one fault from a seed."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from enum import Enum

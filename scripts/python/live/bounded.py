@@ -1,7 +1,5 @@
 """Bounded mode under load, through an upgrade from 0.8.0, a rollback, a restart of all pods and further rollouts."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,7 +1,5 @@
 """The official conformance suite, with the features that the GatewayClass advertises."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

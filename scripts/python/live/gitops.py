@@ -1,7 +1,5 @@
 """An API plan and an LLM budget on HTTPRoutes, through rounds of `helm template | kubectl apply` with rollouts."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import hashlib

@@ -1,7 +1,5 @@
 """Helm's own operations: test, upgrade and rollback."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from conformance.report import Report

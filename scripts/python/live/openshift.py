@@ -1,7 +1,5 @@
 """The chart's pods with an arbitrary user ID and group 0, as OpenShift assigns them. This is not OpenShift itself."""
 
-from __future__ import annotations
-
 import re
 
 from conformance.report import Report

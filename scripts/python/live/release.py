@@ -1,7 +1,5 @@
 """A release of the chart in a namespace of its own."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A team's routes change promptly while a second namespace churns, and a third denies Weir's lists."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

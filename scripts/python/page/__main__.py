@@ -1,7 +1,5 @@
 """Judges the page, or makes the pictures of the documentation: `python -m page [--pictures]`."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """The manual as `scripts/book` has built it: its tables fit, and its search knows other proxies' words."""
 
-from __future__ import annotations
-
 from playwright.sync_api import Browser
 
 from conformance.report import Report

@@ -1,7 +1,5 @@
 """Opens the page, reads its tables, and checks its layout and accessibility."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from axe_playwright_python.sync_playwright import Axe

@@ -1,7 +1,5 @@
 """Three nodes with some traffic, to be looked at."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.error
@@ -54,7 +52,7 @@ def cluster(*flags: str, sections: dict[str, Any] | None = None) -> Iterator[lis
         )
         names = ["berlin"] if flags else ["berlin", "paris", "tokyo"]
         nodes = stack.enter_context(Cluster(config, *flags, names=names))
-        yield list(map(Node, nodes.processes, nodes.listen, nodes.admin))
+        yield list(map(Node, nodes.processes, nodes.listen, nodes.admin, strict=True))
 
 
 def ask(address: Address, path: str, **headers: str) -> int:

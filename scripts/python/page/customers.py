@@ -1,7 +1,5 @@
 """Client limits, usage reports and budgets on the page."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

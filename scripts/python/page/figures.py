@@ -1,7 +1,5 @@
 """Checks each figure on the page against the traffic that was sent, while that traffic changes."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Checks that the overview's headline promises only what holds for every limit."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from playwright.sync_api import Browser

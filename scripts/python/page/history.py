@@ -1,7 +1,5 @@
 """Tests the lists of denials and peaks on a phone's screen."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

@@ -1,7 +1,5 @@
 """CORS in a real browser, with its preflight cache, where any site may read a URL and only one may write to it."""
 
-from __future__ import annotations
-
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any

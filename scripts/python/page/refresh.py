@@ -1,7 +1,5 @@
 """Checks that the refresh does not disturb a reader who selects text or answers a dialog."""
 
-from __future__ import annotations
-
 from playwright.sync_api import Browser
 
 from conformance.report import Report

@@ -1,7 +1,5 @@
 """Runs the parts that the command line names, or all of them; fails if any check does."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

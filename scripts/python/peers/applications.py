@@ -1,7 +1,5 @@
 """Flask on gunicorn, Starlette on uvicorn, and Node.js: what they are asked, and what they make of where they are."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

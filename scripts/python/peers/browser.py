@@ -1,7 +1,5 @@
 """A page in Chromium: it does what pages do, and says what it noticed."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

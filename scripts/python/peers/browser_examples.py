@@ -1,7 +1,5 @@
 """A page in Chromium calls the manual's examples for API keys, JWTs and CORS, and must read every response."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

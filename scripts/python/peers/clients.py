@@ -1,7 +1,5 @@
 """Clients that people use, each able to send the same request."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager

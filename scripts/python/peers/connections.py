@@ -1,7 +1,5 @@
 """Servers to which a connection means something: some end it soon, some take all that comes over it for one user's."""
 
-from __future__ import annotations
-
 import base64
 import socket
 import struct

@@ -1,7 +1,5 @@
 """A request as any client can send it, and what differs between two answers to it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator
@@ -48,7 +46,7 @@ def differences(direct: Response, through: Response, bases: tuple[str, str]) -> 
     if found.body != wanted.body:
         try:
             faults += _unequal("the server sees ", _seen(found.body), _seen(wanted.body))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             faults.append(f"body {_short(found.body)}, not {_short(wanted.body)}")
     return faults
 

@@ -1,7 +1,5 @@
 """nginx with files: compression, ranges, conditions, redirects to folders, uploads."""
 
-from __future__ import annotations
-
 from certificates import Certificate
 from conformance.report import Report
 

@@ -1,7 +1,5 @@
 """gRPC in Python: the calls of the conformance suite, and what a connection goes through in operation."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

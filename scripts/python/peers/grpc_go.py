@@ -1,7 +1,5 @@
 """grpc-go as client and server. Its flow control sends far more PING and WINDOW_UPDATE frames than that of grpcio."""
 
-from __future__ import annotations
-
 import subprocess
 
 import traffic

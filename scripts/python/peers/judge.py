@@ -1,7 +1,5 @@
 """A table of requests, sent by every client with and without the gateway."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import repeat

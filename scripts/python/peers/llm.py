@@ -1,7 +1,5 @@
 """The OpenAI and Anthropic SDKs against a mock, under token and spending limits."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

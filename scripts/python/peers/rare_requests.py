@@ -1,7 +1,5 @@
 """Requests that programs send and servers answer, though few do: every one is answered through the gateway, too."""
 
-from __future__ import annotations
-
 import socket
 from http.client import HTTPException, HTTPResponse
 

@@ -1,7 +1,5 @@
 """Responses that old and simple servers send and clients take: rare spellings, odd lengths, surprising fields."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Uploads that are refused while they come: every client has to get to read why (RFC 9112 §9.6)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from certificates import Certificate

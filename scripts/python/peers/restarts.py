@@ -1,7 +1,5 @@
 """A rolling restart of two real servers under load, behind Weir and behind HAProxy."""
 
-from __future__ import annotations
-
 import http.client
 import signal
 import threading
@@ -58,7 +56,7 @@ class Load:
                 connection.request(method, "/seen", b"{}" if method == "POST" else None)
                 with connection.getresponse() as response:
                     is_served = bool(response.read()) and response.status == 200
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 is_served = False
                 connection.close()
             with self._lock:

@@ -1,7 +1,5 @@
 """boto3 against an object store that verifies request signatures, as Amazon S3 does."""
 
-from __future__ import annotations
-
 import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,7 +1,5 @@
 """Servers that people have behind a gateway, each with a gateway before it."""
 
-from __future__ import annotations
-
 import socket
 import tempfile
 import threading

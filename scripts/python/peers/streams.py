@@ -3,8 +3,6 @@
 Each side goes on only when the other has what was sent: what anybody holds back is never there, however long one waits.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

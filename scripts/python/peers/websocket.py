@@ -1,7 +1,5 @@
 """WebSocket clients in front of uvicorn, with TLS and without."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A stand-in for a ClusterIP Service: each connection goes to a random ready replica."""
 
-from __future__ import annotations
-
 import random
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """Latency and CPU time per call at a fixed rate. All server processes share one core, and the load has another."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

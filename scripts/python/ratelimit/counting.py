@@ -1,7 +1,5 @@
 """Counting, as real Envoy sees it in front of two replicas."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 import threading

@@ -3,8 +3,6 @@
 The source is internal/infrastructure/kubernetes/ratelimit in envoyproxy/gateway.
 """
 
-from __future__ import annotations
-
 import queue
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """The ports and settings of one replica."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

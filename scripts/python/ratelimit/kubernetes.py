@@ -6,8 +6,6 @@ Needs `kubectl` for a disposable cluster with LoadBalancer Services, and these v
     HOST_ADDRESS    an address of this machine that pods reach; the xDS server listens there
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

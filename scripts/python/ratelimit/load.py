@@ -4,8 +4,6 @@ Calls are sent on a fixed schedule and timed from their scheduled start, so a st
 delays. h2load cannot do this: it sends in bursts, every 10 ms. HTTP/2 frames (RFC 9113) are written by hand to keep up.
 """
 
-from __future__ import annotations
-
 import gc
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Sends the same random calls to Weir and to envoyproxy/ratelimit, and compares answers and statistics."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Encodes the protobuf messages that have no published Python classes, and those of the benchmark."""
 
-from __future__ import annotations
-
 from typing import Any
 
 SHOULD_RATE_LIMIT = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"

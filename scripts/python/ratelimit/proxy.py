@@ -1,7 +1,5 @@
 """Envoy in front of a rate limit service."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Three replicas behind one address keep one limit."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

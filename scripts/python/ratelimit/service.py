@@ -1,7 +1,5 @@
 """Rate limit services under test, and the configuration directories that they read."""
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """Configuration from an xDS server, with Envoy Gateway's environment."""
 
-from __future__ import annotations
-
 from conformance.report import Report
 from processes import free_address, wait_until
 

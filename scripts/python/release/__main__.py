@@ -1,7 +1,5 @@
 """Lists the crates that are in the binary, and their licences: `python -m release TARGET INVENTORY LICENCES`."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

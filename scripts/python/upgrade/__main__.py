@@ -3,8 +3,6 @@
 Clients go on asking meanwhile, and have to get what their limit says, from nodes of both versions together.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Bans and client limits of login names with accents and spaces, through a rolling upgrade and a rollback."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """Balances of bounded windows through an upgrade and a rollback, before and after `weir mode gossip --now`."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The configuration of the nodes that are upgraded, and the commands and requests for either version."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ Both binaries run the example configurations of the released REVISION. Their wal
 rate limit headers and billed usage must be equal. Only the differences in `CORRECTIONS` are accepted.
 """
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import re

@@ -1,7 +1,5 @@
 """Fills the counter tables of three nodes, and checks accuracy and latency during each event."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import sys

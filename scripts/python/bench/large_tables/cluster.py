@@ -1,7 +1,5 @@
 """The cluster under test, and the faults that it reports."""
 
-from __future__ import annotations
-
 import json
 import signal
 import time

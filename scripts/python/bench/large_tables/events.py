@@ -1,7 +1,5 @@
 """What happens to the cluster. Each event checks that it took effect."""
 
-from __future__ import annotations
-
 import math
 import socket
 import time

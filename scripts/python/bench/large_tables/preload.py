@@ -1,7 +1,5 @@
 """Builds and controls `preload.c`."""
 
-from __future__ import annotations
-
 import math
 import subprocess
 import time

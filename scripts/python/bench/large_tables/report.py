@@ -1,7 +1,5 @@
 """Compares the measurements of an event with the targets, and formats the row of the result."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The kinds of counter tables, and their configurations."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

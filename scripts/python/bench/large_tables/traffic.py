@@ -1,7 +1,5 @@
 """Sends steady traffic and bursts on a fixed schedule, from a process that does nothing else."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import re

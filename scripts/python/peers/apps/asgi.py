@@ -1,7 +1,5 @@
 """An application on Starlette. uvicorn believes a proxy on its own machine."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import defaultdict

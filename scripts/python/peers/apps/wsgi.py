@@ -1,7 +1,5 @@
 """An application on Flask, told that it is behind a proxy as Flask's documentation says."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import queue
