@@ -1,6 +1,6 @@
 # Compiles Weir and builds its image, with no Rust on the host: `docker build --tag weir .`
 # The image of a release comes from `scripts/release`, which adds profile-guided optimization and is reproducible.
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 # `quick` shortens the build, at the cost of more CPU per request.
 ARG BUILD_PROFILE=release
 WORKDIR /weir

@@ -7,7 +7,6 @@
 //! `under gossip` is the time of single decisions while another thread takes in what peers counted, as fast as it can:
 //! there the slowest matter, and wall time.
 
-#![expect(missing_docs, reason = "criterion's macros make public items")]
 #![expect(
     clippy::unwrap_used,
     reason = "a benchmark that cannot start has nothing to report"
@@ -189,7 +188,7 @@ fn decisions(c: &mut Criterion<CpuTime>) {
         group.bench_function("dashmap of atomics", |b| {
             b.iter(|| {
                 let count = map.get(&keys.next().unwrap().0).unwrap();
-                let taken = count.fetch_update(Relaxed, Relaxed, |n| (n < u64::from(LIMIT)).then(|| n + 1));
+                let taken = count.try_update(Relaxed, Relaxed, |n| (n < u64::from(LIMIT)).then(|| n + 1));
                 black_box(taken).unwrap();
             });
         });
@@ -286,7 +285,7 @@ impl Shared for DashMap<u128, OwnAndPeers> {
         let room = u64::from(LIMIT) - count.peers.load(Relaxed);
         let taken = count
             .own
-            .fetch_update(Relaxed, Relaxed, |own| (own < room).then(|| own + 1));
+            .try_update(Relaxed, Relaxed, |own| (own < room).then(|| own + 1));
         black_box(taken).unwrap();
     }
 

@@ -1,7 +1,5 @@
 //! What sealing and opening a full datagram costs, in processor time of the thread.
 
-#![expect(missing_docs, reason = "criterion's macro writes an undocumented function")]
-
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use rand::SeedableRng;
 use rand::rngs::StdRng;

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 90
     # The tests need root on Debian, network namespaces and Podman.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

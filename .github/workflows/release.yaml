@@ -20,7 +20,7 @@ jobs:
     runs-on: ${{ matrix.machine }}
     # The Debian package needs a glibc at least as new as the build host's, so build on the oldest supported system.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /var/lib/containers
     permissions:
       contents: read

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 180
     # The tests need root on Debian, network namespaces, Podman and systemd-nspawn.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v4

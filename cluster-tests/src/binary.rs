@@ -50,11 +50,9 @@ pub async fn run_weir_with_admin(admin: SocketAddr, args: &[&str]) -> Output {
         .expect("the command runs")
 }
 
-/// Returns `target/PROFILE/weir`, given that the test runs from `target/PROFILE/deps/`.
+/// Returns `target/PROFILE/weir`, given that the test runs from a folder below `target/PROFILE/build/`.
 fn cargo_built_path() -> PathBuf {
-    let mut path = std::env::current_exe().expect("a running test knows its own path");
-    path.pop();
-    path.pop();
-    path.push("weir");
-    path
+    let test = std::env::current_exe().expect("a running test knows its own path");
+    let build = test.ancestors().find(|folder| folder.ends_with("build"));
+    build.unwrap_or(&test).with_file_name("weir")
 }

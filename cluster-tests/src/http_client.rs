@@ -11,6 +11,8 @@ use hyper::header::{AUTHORIZATION, HOST, HeaderMap};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tokio_rustls::rustls::client::WantsClientCert;
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 /// The request header that identifies the client. The rules of the scenarios count by it.
 pub const CLIENT_IDENTITY_HEADER: &str = "x-client";
@@ -92,4 +94,14 @@ pub(crate) async fn read_response(
         headers: head.headers,
         body: body.collect().await.context("reading the body")?.to_bytes(),
     })
+}
+
+/// Starts the TLS configuration of a client that trusts `roots`.
+#[must_use]
+#[expect(
+    deprecated,
+    reason = "the scenarios need no post-quantum key exchange, which is all that ring lacks"
+)]
+pub fn tls_client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    ClientConfig::builder().with_root_certificates(roots)
 }

@@ -15,7 +15,6 @@ use crate::{environment, log, ratelimit_detection};
 use weir_experiments::{compare, demo, echo, reference_gateway, sim};
 
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
-#[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
     let is_ratelimit = ratelimit_detection::is_ratelimit_invocation(words, environment::is_variable_set);
     let starts_node = |word: &OsString| word == "run" || word == "ratelimit";
@@ -29,7 +28,6 @@ pub fn main(words: &[OsString]) -> ExitCode {
 }
 
 /// Runs a parsed command.
-#[must_use]
 pub fn run(cli: Cli) -> ExitCode {
     let outcome = match cli.command {
         Command::Run(args) => commands::run::run(&args),

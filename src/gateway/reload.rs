@@ -99,7 +99,7 @@ impl Gateway {
                     tokio::select! {
                         hangup = hangups.recv() => match hangup {
                             Some(()) => break None,
-                            None => return pending().await,
+                            None => pending().await,
                         },
                         snapshot = &mut file_change => {
                             weir_telemetry::log::info!("configuration file changed; reloading");

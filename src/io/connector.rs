@@ -64,7 +64,7 @@ impl Connector {
             .no(exempt.join(","));
         Self {
             servers: Mutex::new(NameServers::new(name_servers, None)),
-            proxies: proxies.build(),
+            proxies: proxies.build_lossy(),
             no_proxy_ports: exempt_ports,
         }
     }
@@ -129,7 +129,12 @@ impl Connector {
         let target = format!("{scheme}://{authority}").parse().ok()?;
         let proxy = self.proxies.intercept(&target)?;
         let is_exempt = self.no_proxy_ports.iter().any(|(exempt_port, host)| {
-            let matcher = || Matcher::builder().all(proxy.uri().to_string()).no(host).build();
+            let matcher = || {
+                Matcher::builder()
+                    .all(proxy.uri().to_string())
+                    .no(host)
+                    .build_lossy()
+            };
             *exempt_port == port && matcher().intercept(&target).is_none()
         });
         (!is_exempt).then_some((target, proxy))

@@ -115,7 +115,7 @@ pub(crate) const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 impl Options {
     /// Returns the `controllerName`s of the GatewayClasses that Weir manages.
     pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
-        let kong = Some(KONG_CONTROLLER).filter(|_| self.take_over.contains("kong"));
+        let kong = self.take_over.contains("kong").then_some(KONG_CONTROLLER);
         std::iter::once(&*self.controller).chain(kong)
     }
 

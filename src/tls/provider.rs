@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::ring::{default_provider, kx_group};
+use rustls::crypto::ring::{self, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 
 /// Returns the crypto provider for all TLS connections.
@@ -11,9 +11,14 @@ pub fn provider() -> Arc<CryptoProvider> {
         // A server follows the client's order. A client sends a share only for the first group, which keeps its hello within one
         // TCP segment, as some older servers and firewalls require.
         let classical = [kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+        #[expect(
+            deprecated,
+            reason = "it lacks a post-quantum key exchange, which is added here"
+        )]
+        let defaults = ring::default_provider();
         Arc::new(CryptoProvider {
             kx_groups: classical.into_iter().chain(post_quantum_group()).collect(),
-            ..default_provider()
+            ..defaults
         })
     });
     Arc::clone(&PROVIDER)

@@ -1,7 +1,5 @@
 //! The debug log of a running node explains each request, contains no secrets, and follows a reloaded filter.
 
-#![expect(clippy::unwrap_used, reason = "a process test: it panics when a step fails")]
-
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::thread;

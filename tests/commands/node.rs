@@ -2,8 +2,7 @@
 
 #![expect(
     clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "it waits for a real process by the real clock, and panics when a step fails"
+    reason = "it waits for a real process by the real clock"
 )]
 
 use std::fs::{self, File};

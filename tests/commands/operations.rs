@@ -1,11 +1,6 @@
 //! Runs the example of `docs/operations.md` as a process. Tests readiness, reloads, graceful shutdown, and the effect of the
 //! environment.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test of a process: it ends where a step fails"
-)]
-
 mod access;
 mod files;
 mod limits;
@@ -25,7 +20,6 @@ use std::thread;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -61,7 +55,7 @@ fn secure_upstream(issuer: &CertifiedIssuer<'_, KeyPair>) -> SocketAddr {
     let params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     let certificate = params.signed_by(&key, issuer).unwrap();
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(weir_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -6,8 +6,7 @@ runs:
     - shell: bash
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
-        rustup component add clippy llvm-tools rustfmt
-        rustup target add "$(uname -m)-unknown-linux-musl"
+        rustup component add clippy rustfmt
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -188,6 +188,7 @@ impl Connection {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "hyper's error returns the unsent request")]
     async fn send(
         &mut self,
         request: EmptyRequest,

@@ -20,7 +20,7 @@ class PrivateItemError(Exception):
 class Item:
     """An item and the crate that defines it."""
 
-    crate: "Crate"
+    crate: Crate
     id: int
 
     @property
@@ -51,18 +51,18 @@ class Item:
     def is_exhaustive(self) -> bool:
         return "non_exhaustive" not in self.data["attrs"]
 
-    def children(self, ids: list[int]) -> list["Item"]:
+    def children(self, ids: list[int]) -> list[Item]:
         return [Item(self.crate, child) for child in ids]
 
 
 class Crate:
     """The output of rustdoc for one crate."""
 
-    def __init__(self, path: Path, workspace: dict[str, "Crate"]) -> None:
+    def __init__(self, path: Path, workspace: dict[str, Crate]) -> None:
         document = json.loads(path.read_text())
         if document["format_version"] != FORMAT_VERSION:
             raise SystemExit(
-                f"{path}: expected format version {FORMAT_VERSION}; use Rust 1.95, or update this generator"
+                f"{path}: expected format version {FORMAT_VERSION}; use Rust 1.100, or update this generator"
             )
         self.workspace = workspace
         self.index: Json = document["index"]

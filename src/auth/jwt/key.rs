@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Once;
 
 use base64::Engine as _;
-use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtVerifier};
+use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
@@ -31,8 +31,8 @@ pub struct TokenKey {
 /// The reason why a string is not a valid JWT key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ThisError)]
 pub enum NoKey {
-    /// The value after `base64:` is not valid base64.
-    #[error("invalid base64 after `base64:`")]
+    /// The secret is empty, or the value after `base64:` is not valid base64.
+    #[error("empty secret, or invalid base64 after `base64:`")]
     Garbled,
     /// The text is not PEM, or contains no public key.
     #[error("invalid PEM public key")]
@@ -59,7 +59,7 @@ impl TokenKey {
     /// Creates a shared secret (HS256, HS384, HS512) from `text` itself, or from its base64 value if it starts with `base64:`.
     ///
     /// # Errors
-    /// The value after `base64:` is not valid base64.
+    /// The secret is empty, or the value after `base64:` is not valid base64.
     pub fn of_secret(text: &str) -> Result<Self, NoKey> {
         let key = match text.strip_prefix("base64:") {
             None => DecodingKey::from_secret(text.as_bytes()),
@@ -68,7 +68,7 @@ impl TokenKey {
                 DecodingKey::from_secret(&decoded.map_err(|_| NoKey::Garbled)?)
             }
         };
-        Ok(Self::new(key, text))
+        Ok(Self::new(key.map_err(|_| NoKey::Garbled)?, text))
     }
 
     /// Parses a public key or a certificate in PEM (RS256 to PS512, ES256, ES384, EdDSA).
@@ -199,7 +199,7 @@ static RING_PROVIDER: CryptoProvider = CryptoProvider {
             key: key.clone(),
         }))
     },
-    jwk_utils: JwkUtils::new_unimplemented(),
+    key_utils: KeyUtils::new_unimplemented(),
 };
 
 struct RingVerifier {
@@ -248,6 +248,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
             Algorithm::ES256 => curve(&ring_signature::ECDSA_P256_SHA256_FIXED),
             Algorithm::ES384 => curve(&ring_signature::ECDSA_P384_SHA384_FIXED),
             Algorithm::EdDSA => curve(&ring_signature::ED25519),
+            _ => Err(ring::error::Unspecified),
         };
         verified.map_err(|_| signature::Error::new())
     }
@@ -311,6 +312,8 @@ mod tests {
         assert_eq!(of_pem(refused["curve"].as_str().unwrap()), NoKey::Curve);
         assert_eq!(of_pem("-----BEGIN PRIVATE KEY-----\nMIG"), NoKey::Private);
         assert_eq!(of_pem("no key"), NoKey::Unreadable);
-        assert_eq!(TokenKey::of_secret("base64:?").unwrap_err(), NoKey::Garbled);
+        for secret in ["base64:?", "base64:", ""] {
+            assert_eq!(TokenKey::of_secret(secret).unwrap_err(), NoKey::Garbled);
+        }
     }
 }

@@ -23,8 +23,7 @@
 //!
 //! This prevents clusters from mixing by accident, but does not stop an attacker.
 
-use chacha20::cipher::consts::U10;
-use chacha20::hchacha;
+use chacha20::{R20, hchacha};
 use rand::CryptoRng;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use sha2::{Digest as _, Sha256};
@@ -217,8 +216,8 @@ impl AeadKey {
     /// Derives the key and nonce for one message (draft-irtf-cfrg-xchacha-03, section 2.3). The key is the HChaCha20 output for
     /// the first 16 bytes of `nonce`. The last 8 bytes form the ChaCha20-Poly1305 nonce.
     fn message_key(&self, nonce: &[u8; NONCE_BYTES]) -> (LessSafeKey, Nonce) {
-        let (prefix, suffix) = nonce.split_at(16);
-        let subkey = hchacha::<U10>(&self.key, prefix.into());
+        let (prefix, suffix) = nonce.split_first_chunk::<16>().expect("the nonce has 24 bytes");
+        let subkey = hchacha::<R20>(&self.key, prefix.into());
         let mut message_nonce = [0; 12];
         message_nonce[4..].copy_from_slice(suffix);
         let key = UnboundKey::new(&CHACHA20_POLY1305, &subkey).expect("the subkey has 32 bytes");

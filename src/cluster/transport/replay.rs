@@ -62,8 +62,8 @@ impl ReplayHandshake {
     pub(crate) fn to_plaintext(self) -> [u8; Self::ENCODED_BYTES] {
         let mut plaintext = [Self::CHANNEL; Self::ENCODED_BYTES];
         let fields = [self.response_nonce, self.sequence_floor, self.challenge_nonce];
-        for (chunk, field) in plaintext[1..].chunks_exact_mut(8).zip(fields) {
-            chunk.copy_from_slice(&field.to_be_bytes());
+        for (chunk, field) in plaintext[1..].as_chunks_mut::<8>().0.iter_mut().zip(fields) {
+            *chunk = field.to_be_bytes();
         }
         plaintext
     }

@@ -126,7 +126,6 @@ convert_commands! {
 
 parse_as!(Command: Subcommand = current::Command);
 
-#[must_use]
 #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
 pub fn run(cli: Cli) -> ExitCode {
     weir_cli::run(cli.current())

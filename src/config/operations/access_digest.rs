@@ -81,8 +81,10 @@ impl AccessDigest {
 
     /// Returns the routes that have other access rules in the `published` text of a peer. A group reads `a or b`.
     pub fn differing_routes(&self, published: &str) -> impl Iterator<Item = String> {
-        let entries = published.as_bytes().chunks_exact(2 * (NAMES_BYTES + RULES_BYTES));
-        entries.filter_map(|entry| {
+        let (entries, _) = published
+            .as_bytes()
+            .as_chunks::<{ 2 * (NAMES_BYTES + RULES_BYTES) }>();
+        entries.iter().filter_map(|entry| {
             let (names, rules_hash) = str::from_utf8(entry).ok()?.split_at_checked(2 * NAMES_BYTES)?;
             let own = self.entries.get(names)?;
             (own.rules_hash != rules_hash).then(|| own.routes.join(" or "))

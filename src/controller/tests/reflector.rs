@@ -346,7 +346,9 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
         .self_signed(&key)
         .unwrap();
     let private = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let tls = ServerConfig::builder()
+    let tls = ServerConfig::builder_with_provider(weir_tls::provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![cert.der().clone()], private)
         .unwrap();

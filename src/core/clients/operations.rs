@@ -163,8 +163,8 @@ impl<'l> Clients<'l> {
         let entry = table.windows(index).iter().find(|entry| entry.period == period)?;
         let policy = entry.schedule.policy_at(period.window_at(time).start);
         // An expired client limit still applies to the past windows in which it was active.
-        let own = Some(table.client_settings(index)?.family_id)
-            .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
+        let own = (self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
+            .then_some(table.client_settings(index)?.family_id)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
                 // Compare with the end of the window, because the clock of the node that wrote the override may be ahead.

@@ -47,7 +47,7 @@ fn build_node_config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config 
     layer.set_list(&["listen"], &flag("--listen"), &["127.0.0.1:0".to_owned()]);
     layer.set_upstream(flag("--upstream"), &[format!("http://{upstream}")]);
     let (mut limit, mut by) = (None, None);
-    for pair in more.chunks_exact(2) {
+    for pair in more.as_chunks::<2>().0 {
         let value = pair[1];
         match pair[0] {
             "--limit" => limit = Some(value.to_owned()),

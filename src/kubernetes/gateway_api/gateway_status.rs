@@ -156,7 +156,7 @@ fn listener_set_conditions(
     let (served, rejected): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, service));
     let invalid = invalid_listeners_problem(&rejected);
     let rejection = gateway.listener_sets[index].rejection.as_ref();
-    let rejection = rejection.or(Some(&invalid).filter(|_| served.is_empty()));
+    let rejection = rejection.or(served.is_empty().then_some(&invalid));
     let accepted = match rejection {
         None if !rejected.is_empty() => Condition::new_true("Accepted", invalid.clone()),
         rejection => Condition::new("Accepted", rejection),
@@ -238,14 +238,14 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let problem = listener.conflict.as_ref().or(listener.rejection.as_ref());
     let no_port = || Problem::new("PortUnavailable", "no free port is left on the Weir pods");
     let has_port = listener.protocol.is_none() || service.ports.contains_key(&listener.port);
-    let unavailable = Some(no_port()).filter(|_| !has_port);
+    let unavailable = (!has_port).then(no_port);
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects a listener conflict to be reported as the condition's reason, but only for listeners of a
     // ListenerSet.
     let conflict = listener.conflict.as_ref();
     let conflict = conflict.filter(|_| listener.listener_set_index.is_some());
-    let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
+    let unserved = (!is_served(listener, service)).then_some(&invalid);
     let mut conditions = vec![
         Condition::new("Accepted", accepted),
         Condition::new("Programmed", conflict.or(unserved)),

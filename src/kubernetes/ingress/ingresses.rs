@@ -57,7 +57,7 @@ impl<'o> Ingresses<'o> {
             let origin = origin(Kind::Ingress, object.name);
             let mut settings = IngressOptions {
                 // Kong redirects only if an annotation requests it.
-                https_redirect_status: Some(308).filter(|_| controller != "kong"),
+                https_redirect_status: (controller != "kong").then_some(308),
                 is_kong_class: controller == "kong",
                 is_nginx_class: controller == "nginx",
                 ..IngressOptions::default()

@@ -301,7 +301,7 @@ impl Worker {
         let mut bits = [0_u8; 16];
         self.rng.borrow_mut().fill_bytes(&mut bits);
         let mut text = [0_u8; 32];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(bits) {
+        for (pair, byte) in text.as_chunks_mut::<2>().0.iter_mut().zip(bits) {
             pair[0] = b"0123456789abcdef"[usize::from(byte >> 4)];
             pair[1] = b"0123456789abcdef"[usize::from(byte & 15)];
         }

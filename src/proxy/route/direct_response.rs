@@ -26,7 +26,7 @@ impl StaticResponse {
         let content_type = self.content_type.clone();
         DirectResponse {
             status: self.status,
-            content_type: Some(content_type).filter(|_| !self.body.is_empty()),
+            content_type: (!self.body.is_empty()).then_some(content_type),
             location: None,
             headers: HeaderMap::new(),
             body: self.body.clone(),
@@ -99,7 +99,7 @@ impl DirectResponse {
         let standard = [
             (header::CONTENT_TYPE, self.content_type),
             (header::LOCATION, self.location),
-            (header::CONTENT_LENGTH, Some(length).filter(|_| has_length)),
+            (header::CONTENT_LENGTH, has_length.then_some(length)),
         ];
         for (name, value) in standard {
             if let Some(value) = value {

@@ -177,7 +177,7 @@ impl MemoryBudget {
     pub(crate) fn try_enter_reserve(&self) -> bool {
         let increment = |count| (count < RESERVE_REQUESTS_MAX).then_some(count + 1);
         self.reserve_request_count
-            .fetch_update(Relaxed, Relaxed, increment)
+            .try_update(Relaxed, Relaxed, increment)
             .is_ok()
     }
 

@@ -502,6 +502,12 @@ fn invalid_files_are_rejected_with_the_place() {
 }
 
 #[test]
+fn a_quoted_number_is_a_valid_limit() {
+    let text = domain_yaml(r#"{key: a, rate_limit: {unit: day, requests_per_unit: "10"}}"#);
+    assert_eq!(load_config_files(&[&text], false).unwrap().0.rules().len(), 1);
+}
+
+#[test]
 fn files_that_the_original_tolerates_load_with_warnings() {
     let text = domain_yaml(
         "{key: a, value: x, value: true, shadow_mode: yes, rate_limit: {unit: Day, requests_per_unit: 1, shadow_mode: true}}",

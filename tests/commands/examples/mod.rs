@@ -3,8 +3,7 @@
 
 #![expect(
     clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "tests of processes: they wait by a real clock, and end where a step fails"
+    reason = "tests of processes wait by the real clock"
 )]
 
 mod agreement;

@@ -77,3 +77,21 @@ fn a_route_takes_at_most_5000_bytes_and_10000_during_a_reload() {
     let route = |n| format!("- {{name: r{n}, hosts: [a.test], path_prefix: /api/{n}, upstream: app}}\n");
     check("routes:\n", route, 3_000, [5_000, 10_000]);
 }
+
+#[test]
+fn the_allocator_neither_asks_for_huge_pages_nor_denies_them_to_the_counter_table() {
+    let node = Node::with(BASE, &[]);
+    node.becomes_ready();
+    let read = |process: u32, file: &str| fs::read_to_string(format!("/proc/{process}/{file}")).unwrap();
+    let is_allowed = |process| read(process, "status").contains("THP_enabled:\t1");
+    assert_eq!(is_allowed(node.process_id()), is_allowed(std::process::id()));
+    let mut kib = 0;
+    for line in read(node.process_id(), "smaps").lines() {
+        if let Some(size) = line.strip_prefix("Size:") {
+            kib = size.trim_end_matches("kB").trim().parse().unwrap();
+        } else if line.starts_with("VmFlags:") && line.contains(" hg") {
+            // An arena of the allocator has 1 GiB.
+            assert!(kib < 512 << 10, "a mapping of {kib} KiB asks for huge pages");
+        }
+    }
+}

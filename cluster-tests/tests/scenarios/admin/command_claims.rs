@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cluster_tests::http_client::tls_client;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::client_commands::{CONSUMERS_YAML, run_weir};
 
@@ -106,7 +107,7 @@ impl Setup {
             params.distinguished_name.push(rcgen::DnType::CommonName, user);
             let certificate = params.self_signed(&key)?;
             client_ca += &certificate.pem();
-            let config = ClientConfig::builder().with_root_certificates(roots.clone());
+            let config = tls_client(roots.clone());
             let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
             anyhow::Ok(Arc::new(config.with_client_auth_cert(vec![certificate.into()], key)?).into())
         });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster_tests::host::ports;
-use cluster_tests::http_client::fetch;
+use cluster_tests::http_client::{fetch, tls_client};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 use http_body_util::Empty;
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -15,8 +15,8 @@ use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::reload::reload_and_await_outcome;
 use crate::lifecycle::shutdown::await_connection_refused;
@@ -147,9 +147,7 @@ async fn connect_tls(
 ) -> std::io::Result<SendRequest<Empty<Bytes>>> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).expect("it is a certificate");
-    let config = ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let config = tls_client(roots).with_no_client_auth();
     let stream = TcpStream::connect(address).await?;
     let name = ServerName::try_from("a.test").expect("a valid name");
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;

@@ -238,8 +238,8 @@ async fn three_pods_become_ten_in_bounded_mode_and_lose_no_request_and_exceed_no
     run_bounded_scaling_scenario(10, async |pods, service, traffic| {
         pods.publish_in_dns(0..10);
         pods.start(3..10);
-        for new in 3..10 {
-            pods.nodes[new].await_ready().await;
+        for (new, node) in (3..10).zip(&mut pods.nodes[3..10]) {
+            node.await_ready().await;
             service.await_readiness(new, true).await;
         }
         traffic.await_more_responses(50).await;

@@ -1,7 +1,7 @@
 //! The datagrams that an envelope accepts and rejects.
 
-use chacha20poly1305::aead::{AeadInPlace, KeyInit};
-use chacha20poly1305::{Tag, XChaCha20Poly1305};
+use chacha20poly1305::XChaCha20Poly1305;
+use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -40,16 +40,10 @@ fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
         "weir",
     );
     let mut body = datagram[29..].to_vec();
-    let tag = body.split_off(body.len() - 16);
     let mut associated_data = datagram[..5].to_vec();
     associated_data.extend_from_slice(b"weir");
     XChaCha20Poly1305::new(&key.into())
-        .decrypt_in_place_detached(
-            datagram[5..29].into(),
-            &associated_data,
-            &mut body,
-            Tag::from_slice(&tag),
-        )
+        .decrypt_in_place(datagram[5..29].try_into().unwrap(), &associated_data, &mut body)
         .unwrap();
     assert_eq!(body, b"a row");
 }

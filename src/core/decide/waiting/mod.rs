@@ -222,7 +222,7 @@ impl WaitQueues {
     ) -> Option<WaitHandle<'r>> {
         let (count, max) = self.waiter_count(kind);
         let one_more = |count| (count < max).then_some(count + 1);
-        if count.fetch_update(Relaxed, Relaxed, one_more).is_err() {
+        if count.try_update(Relaxed, Relaxed, one_more).is_err() {
             self.rejected_requests.fetch_add(1, Relaxed);
             return None;
         }

@@ -264,7 +264,7 @@ fn take_hits_blocking(queues: &WaitQueues, pool: &AtomicU64, hits: u64) {
     let mut context = Context::from_waker(&waker);
     let mut waiting = queues.enter(&[shortfall(1, hits)]).unwrap();
     loop {
-        let spent = pool.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(hits));
+        let spent = pool.try_update(SeqCst, SeqCst, |left| left.checked_sub(hits));
         if spent.is_ok() {
             return;
         }

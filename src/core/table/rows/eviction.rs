@@ -126,7 +126,7 @@ impl Rows {
     fn take_spare_slot(&self, group: &RowGroup) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
-        self.live_count.fetch_update(Relaxed, Relaxed, one_more).is_ok()
+        self.live_count.try_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
     /// Chooses a row to evict, preferring rows without waiting requests. Checking for waiting requests takes a lock, so only

@@ -434,7 +434,7 @@ impl Rows {
         now: UnixMillis,
     ) -> Option<u32> {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
-        let counted = self.live_count.fetch_update(Relaxed, Relaxed, one_more);
+        let counted = self.live_count.try_update(Relaxed, Relaxed, one_more);
         match counted {
             Ok(live) => self.slots.grow_active_range(live),
             Err(_) if self.make_room(group, buckets, now) => {}

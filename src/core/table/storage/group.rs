@@ -144,7 +144,7 @@ impl RowGroup {
     /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
         let one_more = |rows: u32| (rows < CLOSED_GROUP_SENTINEL - 1).then(|| rows + 1);
-        self.row_count.fetch_update(AcqRel, Acquire, one_more).is_ok()
+        self.row_count.try_update(AcqRel, Acquire, one_more).is_ok()
     }
 
     /// Decrements the row count for one reserved or live row.
@@ -359,13 +359,13 @@ impl RowGroups {
             GROUPS_MAX
         };
         let one_more = |used: u32| (used < most).then(|| used + 1);
-        self.used_count.fetch_update(AcqRel, Acquire, one_more).ok()?;
+        self.used_count.try_update(AcqRel, Acquire, one_more).ok()?;
         // Incrementing `used_count` has reserved an index for this thread. Spin, because a released index may not be back in
         // the free queue yet.
         loop {
             let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
             let reused = self.free_indices.pop();
-            let index = reused.or_else(|| self.next_index.fetch_update(AcqRel, Acquire, fresh).ok());
+            let index = reused.or_else(|| self.next_index.try_update(AcqRel, Acquire, fresh).ok());
             if index.is_some() {
                 return index;
             }

@@ -611,7 +611,7 @@ fn update_if_epoch_matches(word: &AtomicU64, epoch: u32, change: impl Fn(u64) ->
         (known >> EPOCH_TAG_SHIFT == wanted >> EPOCH_TAG_SHIFT && known != wanted).then_some(wanted)
     };
     // Fails if the row was replaced or the value is unchanged.
-    let _ = word.fetch_update(SeqCst, Acquire, changed);
+    let _ = word.try_update(SeqCst, Acquire, changed);
 }
 
 /// A request to admit hits in one row.

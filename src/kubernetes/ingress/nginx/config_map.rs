@@ -224,7 +224,7 @@ impl ControllerDefaults {
         if flag("hsts-preload") == Some(true) {
             value.push_str("; preload");
         }
-        Some(value).filter(|_| flag("hsts") != Some(false))
+        (flag("hsts") != Some(false)).then_some(value)
     }
 }
 

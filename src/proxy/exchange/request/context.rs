@@ -222,7 +222,7 @@ fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers
     // Record only a sample of the requests, because all workers share the detector.
     let count = shard.untrusted_forwarded_requests.get();
     if count <= 8 || count.is_multiple_of(8) {
-        let address = Some(peer.address).filter(|_| shared.uses_client_address);
+        let address = shared.uses_client_address.then_some(peer.address);
         let proxies = &shared.metrics().untrusted_proxy_detector;
         proxies.record_forwarding_sender(address, shared.config());
     }

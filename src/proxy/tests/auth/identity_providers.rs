@@ -7,9 +7,9 @@ use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::jwt::{first_non_503_status, send_get};
 use crate::tests::access_log::{next_log_line, start_with_access_log};
@@ -252,7 +252,7 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
         key_pem: key,
     } = authority.issue(&["127.0.0.1"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
-    let tls = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+    let tls = ServerConfig::builder_with_provider(weir_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

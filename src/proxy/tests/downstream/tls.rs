@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::{
 };
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{
-    self, ClientConfig, HandshakeKind, RootCertStore, SignatureScheme, SupportedProtocolVersion,
+    ClientConfig, HandshakeKind, RootCertStore, SignatureScheme, SupportedProtocolVersion,
 };
 
 use crate::server::reload::ReloadError;
@@ -137,7 +137,7 @@ impl TestTlsClient {
 
     /// Returns a TLS connector. Connections that share the connector can resume each other's sessions.
     pub(crate) fn connector(&self) -> TlsConnector {
-        let mut provider = rustls::crypto::ring::default_provider();
+        let mut provider = Arc::unwrap_or_clone(weir_tls::provider());
         if let Some(schemes) = self.signature_schemes {
             provider.signature_verification_algorithms.mapping = schemes;
         }
@@ -292,9 +292,7 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
     let tls =
         "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}, {cert: FOLDER/b.pem, key: FOLDER/b.key}]";
     let (gateway, _upstream) = start_tls_gateway(&authority, tls, "").await;
-    let all = rustls::crypto::ring::default_provider()
-        .signature_verification_algorithms
-        .mapping;
+    let all = weir_tls::provider().signature_verification_algorithms.mapping;
     let only = all
         .iter()
         .position(|(scheme, _)| *scheme == SignatureScheme::ED25519)

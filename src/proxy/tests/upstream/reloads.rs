@@ -5,9 +5,9 @@ use std::sync::atomic::AtomicBool;
 use proptest::prelude::*;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::load_balancing::{NamedUpstream, start_gateway_from_yaml};
 use crate::telemetry::metrics::labels::ReloadOutcome;
@@ -40,7 +40,7 @@ impl Server {
     async fn start(authority: &TestCa) -> Self {
         let issued = authority.issue(&["a.test"]);
         let chain = vec![CertificateDer::from_pem_slice(issued.cert_pem.as_bytes()).unwrap()];
-        let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(weir_tls::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -1,10 +1,10 @@
 //! TLS to upstreams. In most tests, the server is a second gateway with a TLS listener.
 
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::telemetry::metrics::labels::{ReloadOutcome, UpstreamFailure};
 use crate::tests::downstream::tls::{
@@ -75,7 +75,7 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     for version in [&TLS12, &TLS13] {
-        let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(weir_tls::provider())
             .with_protocol_versions(&[version])
             .unwrap()
             .with_no_client_auth()
@@ -226,7 +226,7 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
     } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
-    let mut config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(weir_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
@@ -316,7 +316,7 @@ async fn a_missing_close_notify_ends_only_a_response_without_framing() {
         key_pem: key,
     } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
-    let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(weir_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

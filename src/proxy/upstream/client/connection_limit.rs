@@ -161,7 +161,7 @@ fn permit_count(connections_max: u32) -> usize {
 
 /// Subtracts up to `wanted` from `count`, and returns how much that was.
 fn take_up_to(count: &AtomicUsize, wanted: usize) -> usize {
-    let before = count.fetch_update(SeqCst, SeqCst, |count| {
+    let before = count.try_update(SeqCst, SeqCst, |count| {
         (count > 0).then(|| count.saturating_sub(wanted))
     });
     before.unwrap_or(0).min(wanted)

@@ -17,7 +17,7 @@ impl RetryBudget {
         let share = in_flight.saturating_mul(u64::from(permille)) / 1000;
         let max = share.max(u64::from(min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
-        let acquired = self.active_retries.fetch_update(Relaxed, Relaxed, increment);
+        let acquired = self.active_retries.try_update(Relaxed, Relaxed, increment);
         acquired.ok().map(|_| RetryPermit(self))
     }
 }

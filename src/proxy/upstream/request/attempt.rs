@@ -20,10 +20,6 @@ pub(crate) struct UpstreamResponse {
 }
 
 /// The result of sending a request once over one connection.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a box would cost the common case an allocation"
-)]
 pub(crate) enum AttemptResult {
     Response(UpstreamResponse),
     /// No byte of the request was written. Contains its unused body.
