@@ -78,15 +78,37 @@ fn a_route_takes_at_most_5000_bytes_and_10000_during_a_reload() {
     check("routes:\n", route, 3_000, [5_000, 10_000]);
 }
 
+fn allows_huge_pages(process: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    status.contains("THP_enabled:\t1")
+}
+
+#[test]
+#[expect(unsafe_code, reason = "the setting is inherited from the parent process")]
+#[cfg(target_os = "linux")]
+fn huge_pages_stay_disabled_if_the_operator_has_disabled_them() {
+    use std::os::unix::process::CommandExt as _;
+
+    let disable = || Ok(rustix::thread::disable_transparent_huge_pages(true)?);
+    // SAFETY: the closure only makes a system call.
+    let by_parent = Node::start(BASE, |command| unsafe { command.pre_exec(disable) });
+    let by_variable = Node::with(BASE, &[("MIMALLOC_ALLOW_THP", Path::new("0"))]);
+    for node in [by_parent, by_variable] {
+        assert!(!allows_huge_pages(node.process_id()));
+    }
+}
+
 #[test]
 fn the_allocator_neither_asks_for_huge_pages_nor_denies_them_to_the_counter_table() {
     let node = Node::with(BASE, &[]);
     node.becomes_ready();
-    let read = |process: u32, file: &str| fs::read_to_string(format!("/proc/{process}/{file}")).unwrap();
-    let is_allowed = |process| read(process, "status").contains("THP_enabled:\t1");
-    assert_eq!(is_allowed(node.process_id()), is_allowed(std::process::id()));
+    assert_eq!(
+        allows_huge_pages(node.process_id()),
+        allows_huge_pages(std::process::id())
+    );
+    let mappings = fs::read_to_string(format!("/proc/{}/smaps", node.process_id())).unwrap();
     let mut kib = 0;
-    for line in read(node.process_id(), "smaps").lines() {
+    for line in mappings.lines() {
         if let Some(size) = line.strip_prefix("Size:") {
             kib = size.trim_end_matches("kB").trim().parse().unwrap();
         } else if line.starts_with("VmFlags:") && line.contains(" hg") {
