@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 /// The binary does not exist; the message explains how to build it.
 #[must_use]
 pub fn weir_path() -> PathBuf {
-    let path = std::env::var_os("WEIR_BIN").map_or_else(cargo_built_path, PathBuf::from);
+    let path = std::env::var_os("WEIR_BIN").map_or_else(|| cargo_built_path("weir"), PathBuf::from);
     assert!(
         path.is_file(),
         "{} does not exist: run `cargo build --bin weir` first, or name the binary in WEIR_BIN",
@@ -50,9 +50,13 @@ pub async fn run_weir_with_admin(admin: SocketAddr, args: &[&str]) -> Output {
         .expect("the command runs")
 }
 
-/// Returns `target/PROFILE/weir`, given that the test runs from a folder below `target/PROFILE/build/`.
-fn cargo_built_path() -> PathBuf {
+/// Returns `target/PROFILE/NAME`, given that the test runs from a folder below `target/PROFILE/build/`.
+///
+/// # Panics
+/// The path of the running test is unknown.
+#[must_use]
+pub fn cargo_built_path(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("a running test knows its own path");
     let build = test.ancestors().find(|folder| folder.ends_with("build"));
-    build.unwrap_or(&test).with_file_name("weir")
+    build.unwrap_or(&test).with_file_name(name)
 }

@@ -389,7 +389,7 @@ fn verify_with_weir_and_rustls(
 }
 
 fn generate_key_pairs() -> [KeyPair; 4] {
-    std::array::from_fn(|_| KeyPair::generate().unwrap())
+    std::array::from_fn(|_| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
 }
 
 #[test]
@@ -419,7 +419,7 @@ fn a_chain_is_accepted_only_if_openssl_accepts_it_and_always_if_rustls_does_too(
 #[test]
 fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
     let keys = generate_key_pairs();
-    let generated = (0..).map(|seed| random_chain(seed, &keys));
+    let generated = (0..CHAIN_COUNT).map(|seed| random_chain(seed, &keys));
     let mut plain = generated.filter(|chain| {
         let is_root = crate::x509_fields::CertFields::parse(&chain.trust_anchors[0])
             .unwrap()

@@ -55,12 +55,7 @@ pub(crate) async fn start_cluster(count: usize, configure: impl Fn(Builder) -> B
 
 #[tokio::test]
 async fn three_copies_of_the_axum_example_admit_5_of_18() {
-    let test = std::env::current_exe().unwrap();
-    let example = test
-        .parent()
-        .unwrap()
-        .with_file_name("examples")
-        .join("axum_server");
+    let example = cluster_tests::binary::cargo_built_path("examples/axum_server");
     assert!(example.is_file(), "run `cargo build --example axum_server` first");
     let addresses = [(); 3].map(|()| ports::reserve_port());
     let seeds = addresses.map(|address| address.to_string());
