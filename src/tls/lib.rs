@@ -39,6 +39,6 @@ pub use client_hello::{HelloReader, HelloState};
 pub use constraints::Purpose;
 pub use errors::{explain, explain_io};
 pub use expiry::expiry_warning_time;
-pub use provider::provider;
+pub use provider::{OneKeyShare, provider};
 pub use public_key::{Certificate, unsupported_key};
 pub use verifier::{ClientVerifier, ServerVerifier};

@@ -2,14 +2,13 @@
 
 use std::sync::{Arc, LazyLock};
 
+use rustls::client::{KeyShareSelection, KeyShareSelector};
 use rustls::crypto::ring::{self, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 
 /// Returns the crypto provider for all TLS connections.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
-        // A server follows the client's order. A client sends a share only for the first group, which keeps its hello within one
-        // TCP segment, as some older servers and firewalls require.
         let classical = [kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
         #[expect(
             deprecated,
@@ -22,6 +21,21 @@ pub fn provider() -> Arc<CryptoProvider> {
         })
     });
     Arc::clone(&PROVIDER)
+}
+
+/// Makes a client send one key share: for the group that the server chose before, or else for X25519. That keeps its hello within
+/// one TCP segment, as some older servers and firewalls require. By default, rustls adds a post-quantum share of over 1 KB.
+#[derive(Debug)]
+pub struct OneKeyShare;
+
+impl KeyShareSelector for OneKeyShare {
+    fn select_key_shares(
+        &self,
+        hint: Option<usize>,
+        _: &[&'static dyn SupportedKxGroup],
+    ) -> KeyShareSelection {
+        KeyShareSelection::new().with(hint.unwrap_or(0))
+    }
 }
 
 /// Returns X25519MLKEM768, if the CPU has the instructions that graviola requires.

@@ -160,6 +160,7 @@ fn client(verifier: ServerVerifier, identity: Option<&TlsIdentity>) -> io::Resul
         Some(identity) => builder.with_client_cert_resolver(identity.cert_resolver()?),
         None => builder.with_no_client_auth(),
     };
+    config.kx_selector = &weir_tls::OneKeyShare;
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
     Ok(Arc::new(config))
 }

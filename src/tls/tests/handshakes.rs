@@ -153,7 +153,7 @@ fn run_handshake(client: ClientConfig, server: ServerConfig) -> Result<Connectio
 
 #[test]
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
-fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
+fn the_post_quantum_key_exchange_is_used_when_the_peer_supports_it() {
     use rustls::NamedGroup::{X25519, X25519MLKEM768};
     use rustls::crypto::CryptoProvider;
 
@@ -175,10 +175,13 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
     };
     let browser = with(rustls_graviola::kx::ALL_KX_GROUPS.to_vec());
     let strict = with(vec![rustls_graviola::kx::X25519MLKEM768]);
+    let classical = with(vec![rustls::crypto::ring::kx_group::X25519]);
     for (client, server, expected) in [
         (browser, provider(), X25519MLKEM768),
         (provider(), strict, X25519MLKEM768),
-        (provider(), provider(), X25519),
+        (provider(), provider(), X25519MLKEM768),
+        (Arc::clone(&classical), provider(), X25519),
+        (provider(), classical, X25519),
     ] {
         let client = ClientConfig::builder_with_provider(client).with_safe_default_protocol_versions();
         let client = client
@@ -190,7 +193,9 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
             .unwrap()
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&key))));
-        let connection = run_handshake(client.with_no_client_auth(), server).unwrap();
+        let mut client = client.with_no_client_auth();
+        client.kx_selector = &OneKeyShare;
+        let connection = run_handshake(client, server).unwrap();
         assert_eq!(
             connection.negotiated_key_exchange_group().unwrap().name(),
             expected

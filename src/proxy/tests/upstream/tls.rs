@@ -103,6 +103,23 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
 }
 
 #[tokio::test]
+async fn the_first_hello_has_no_room_for_a_post_quantum_key_share() {
+    use tokio::io::AsyncReadExt as _;
+
+    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let tls = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
+    let authority = TestCa::new();
+    let gateway = start_gateway(server.local_addr().unwrap(), &authority, tls);
+    let mut client = gateway.connect().await;
+    client.send(GET).await;
+    let mut record_header = [0; 5];
+    let (mut stream, _) = with_timeout(server.accept()).await.unwrap();
+    with_timeout(stream.read_exact(&mut record_header)).await.unwrap();
+    let bytes = u16::from_be_bytes([record_header[3], record_header[4]]);
+    assert!(bytes < 1_000, "{bytes} bytes");
+}
+
+#[tokio::test]
 async fn the_protocol_is_what_both_ends_agree_on() {
     let authority = TestCa::new();
     authority.issue_to_files("a", &["a.test"]);

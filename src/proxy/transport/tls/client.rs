@@ -95,6 +95,7 @@ impl ClientTls {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified_key(&key)?)))
             }
         };
+        config.kx_selector = &weir_tls::OneKeyShare;
         let http2 = options.offers_http2.then(|| ALPN_HTTP2.to_vec());
         config.alpn_protocols = http2.into_iter().chain([ALPN_HTTP11.to_vec()]).collect();
         Ok(Some(Self {
