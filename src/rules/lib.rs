@@ -31,6 +31,6 @@ pub use rule::{
     Hits, KeyPart, Limit, LimitKind, LlmTokens, MicroDollars, MissingKeyPolicy, Networks, PartOrder, Price,
     PropertiesByRule, RequestCostSources, Rule, RuleError, RuleIdHasher, RuleOptions, RuleProperties,
     RuleScope, Selector, StatusRange, SyncFailurePolicy, TokenCost, WindowLimit, WindowLimits,
-    has_non_client_key, is_model_match, is_version_suffix, parent_rule_name,
+    has_non_client_key, is_model_match, is_version_suffix, parent_rule_name, parse_cidr,
 };
 pub use time::{Now, Period, UnixMillis, Window};

@@ -283,7 +283,7 @@ pub(crate) fn parse_multiline_secret(text: &str) -> Result<String, BadValue> {
 /// Parses a CIDR range. A bare IP address is a range of one address.
 pub(crate) fn parse_network(text: &str) -> Result<ipnet::IpNet, BadValue> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
-    let network = address.or_else(|_| text.parse());
+    let network = address.or_else(|error| weir_rules::parse_cidr(text).ok_or(error));
     network
         .map(unmap_ipv4)
         .or_else(|_| invalid("CIDR range", text, "use ADDRESS/BITS, such as `10.0.0.0/8`"))

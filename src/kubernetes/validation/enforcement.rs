@@ -8,7 +8,7 @@ use crate::document::{text_at, texts_at};
 /// Whether `ranges` are valid, and contain every IPv4 and IPv6 address.
 pub(crate) fn covers_all_ip_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -> bool {
     let address = |text: &str| text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
-    let parse = |text: &str| text.parse().ok().or_else(|| address(text));
+    let parse = |text: &str| weir_rules::parse_cidr(text).or_else(|| address(text));
     let networks: Option<Vec<IpNet>> = ranges.into_iter().map(parse).collect();
     let merged = IpNet::aggregate(&networks.unwrap_or_default());
     merged.iter().filter(|network| network.prefix_len() == 0).count() == 2

@@ -39,7 +39,7 @@ pub use key_part::KeyPart;
 pub use limit::{Hits, Limit, WindowLimit};
 pub use limit_kind::LimitKind;
 pub use money::MicroDollars;
-pub use networks::Networks;
+pub use networks::{Networks, parse_cidr};
 pub use options::{Algorithm, DenialResponse, RuleOptions, SyncFailurePolicy};
 pub use request_hits::{RequestCostSources, StatusRange};
 pub use selector::Selector;

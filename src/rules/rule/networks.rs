@@ -7,6 +7,21 @@ use ipnet::IpNet;
 /// An address as a number. IPv4 sorts before IPv6, so that neither lies within a range of the other.
 type SortKey = (bool, u128);
 
+/// Parses `ADDRESS/BITS`. Unlike `ipnet`, it accepts the zero-padded decimal octets that some blocklists have.
+#[must_use]
+pub fn parse_cidr(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| {
+        let (address, bits) = text.split_once('/')?;
+        let (groups, dotted) = address.split_at(address.rfind(':').map_or(0, |at| at + 1));
+        let unpadded = |octet: &str| {
+            let is_decimal = octet.len() <= 3 && octet.bytes().all(|byte| byte.is_ascii_digit());
+            Some(octet.parse::<u8>().ok().filter(|_| is_decimal)?.to_string())
+        };
+        let octets: Vec<_> = dotted.split('.').map(unpadded).collect::<Option<_>>()?;
+        format!("{groups}{}/{bits}", octets.join(".")).parse().ok()
+    })
+}
+
 /// A set of IP networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Networks {
@@ -83,6 +98,26 @@ mod tests {
             let address = IpAddr::from(Ipv4Addr::from(address));
             let expected = list.iter().any(|network| network.contains(&address));
             prop_assert_eq!(list.into_iter().collect::<Networks>().contains(address), expected);
+        }
+    }
+
+    #[test]
+    fn zero_padded_octets_are_decimal() {
+        for (padded, plain) in [
+            ("010.001.002.000/24", "10.1.2.0/24"),
+            ("::ffff:192.168.001.00/120", "::ffff:192.168.1.0/120"),
+        ] {
+            assert_eq!(parse_cidr(padded), Some(plain.parse().unwrap()));
+        }
+        for invalid in [
+            "0010.0.0.0/8",
+            "+10.0.0.0/8",
+            "010.0.0/8",
+            "010.0.0.256/32",
+            "010.0.0.0/33",
+            "010.0.0.0",
+        ] {
+            assert_eq!(parse_cidr(invalid), None, "{invalid}");
         }
     }
 }

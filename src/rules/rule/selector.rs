@@ -142,7 +142,7 @@ impl FromStr for Selector {
 fn parse_network(text: &str) -> Option<IpNet> {
     let network = match text.parse::<IpAddr>() {
         Ok(address) => IpNet::from(address.to_canonical()),
-        Err(_) => text.parse::<IpNet>().ok()?,
+        Err(_) => super::parse_cidr(text)?,
     };
     let bits = network.prefix_len().checked_sub(96);
     match (network.addr().to_canonical(), bits) {

@@ -116,7 +116,7 @@ fn is_padding(char: char) -> bool {
 /// Returns whether `line` has a range such as `203.0.113.0/2`: as large as the block of a whole registry, and with an address that
 /// is not its first. A partial download leaves this of `203.0.113.0/24`.
 fn is_cut_off(line: &str) -> bool {
-    line.trim_matches(is_padding).parse::<IpNet>().is_ok_and(|range| {
+    weir_rules::parse_cidr(line.trim_matches(is_padding)).is_some_and(|range| {
         let length_min = if range.addr().is_ipv4() { 8 } else { 13 };
         range.prefix_len() < length_min && range != range.trunc()
     })
