@@ -3,34 +3,62 @@
 //! h2 indexes nearly every value. Trace IDs and timings then fill its table, which takes about 18 KiB for the life of the
 //! connection, and evict the values that do repeat.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 
 use http::HeaderMap;
 
-const RECENT_VALUE_SLOTS: usize = 64;
+/// About as many values as the default HPACK table holds.
+const RECENT_VALUES_MAX: usize = 64;
 
 /// Short hashes of the values that one connection has sent recently. A collision only affects compression.
 ///
 /// It must not be shared between connections: the encoding of a value would reveal that another client had received it.
-pub(crate) struct RecentValues([Cell<u16>; RECENT_VALUE_SLOTS]);
-
-impl Default for RecentValues {
-    fn default() -> Self {
-        Self([const { Cell::new(0) }; RECENT_VALUE_SLOTS])
-    }
+#[derive(Default)]
+pub(crate) struct RecentValues {
+    new: RefCell<HashRing>,
+    /// Kept apart, so that unique values cannot displace them.
+    repeated: RefCell<HashRing>,
 }
 
 impl RecentValues {
     /// Marks each header value that was not sent recently as never indexed (RFC 7541 §6.2.3), which keeps it out of the HPACK
-    /// table. A value that is already in the table is still sent as an index.
+    /// table. h2 sends such a value in full, even if the table has it.
     pub(crate) fn index_only_repeated(&self, headers: &mut HeaderMap) {
+        let (mut new, mut repeated) = (self.new.borrow_mut(), self.repeated.borrow_mut());
         for value in headers.values_mut() {
-            let [slot, high, low, ..] = hash(value.as_bytes()).to_be_bytes();
-            let tag = u16::from_be_bytes([high, low]);
-            if self.0[usize::from(slot) % RECENT_VALUE_SLOTS].replace(tag) != tag {
+            let tag = (hash(value.as_bytes()) >> 32) as u32;
+            if repeated.hashes.contains(&tag) {
+                continue;
+            }
+            if new.hashes.contains(&tag) {
+                repeated.push(tag);
+            } else {
+                new.push(tag);
                 value.set_sensitive(true);
             }
         }
+    }
+}
+
+/// The latest hashes. A new one replaces the oldest.
+struct HashRing {
+    hashes: [u32; RECENT_VALUES_MAX],
+    next: usize,
+}
+
+impl Default for HashRing {
+    fn default() -> Self {
+        Self {
+            hashes: [0; RECENT_VALUES_MAX],
+            next: 0,
+        }
+    }
+}
+
+impl HashRing {
+    fn push(&mut self, hash: u32) {
+        self.hashes[self.next] = hash;
+        self.next = (self.next + 1) % RECENT_VALUES_MAX;
     }
 }
 
@@ -63,5 +91,6 @@ mod tests {
             assert!(!is_indexed(&format!("00-4bf92f35{number:08x}-01")), "{number}");
             assert!(!is_indexed(&number.to_string()), "{number}");
         }
+        assert_eq!(types.map(is_indexed), [true; 3]);
     }
 }

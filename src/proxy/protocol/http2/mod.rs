@@ -31,8 +31,8 @@ pub(crate) const BUFFERED_DATA_FRAME_BUDGET: usize = usize::MAX;
 /// Maximum bytes of one stream that wait in h2 for the socket.
 pub(crate) const SEND_BUFFER_BYTES: usize = 128 << 10;
 
-/// The maximum number of locally reset streams for which h2 ignores late frames (RFC 9113 §5.1). For further streams, h2 treats
-/// a late frame as an error. h2's default of 50 is too low, because more streams can be canceled at once.
+/// The maximum number of locally reset streams for which h2 ignores late frames (RFC 9113 §5.1). Beyond it, h2 forgets the
+/// oldest, and treats its late frames as errors. h2's default depends on the stream limit, which it may not know.
 pub(crate) const RESET_STREAMS_MAX: usize = 1000;
 
 /// Copies header values out of the buffer that they were parsed from. h2's HPACK table keeps the values that it sends, and
