@@ -17,6 +17,8 @@ const MERGED_BLOCK_BYTES: usize = 16 << 10;
 /// The number of bytes read from the socket between two compactions, which move frames out of h2's queue and merge them. The
 /// interval bounds that queue without scanning the streams after every read.
 const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
+/// The free space at which a window counts as full, because a client may wait until a whole frame fits.
+const WINDOW_MARGIN_BYTES: usize = 16 << 10;
 
 /// The bodies being received on one connection.
 #[derive(Default)]
@@ -113,10 +115,19 @@ impl ConnectionRecvBodies {
         self.bytes_awaiting_reader.get()
     }
 
-    /// Records whether queued data has filled the connection's flow control window, and evicts a waiting body if necessary.
+    /// Returns the bytes that occupy the connection window, including those that arrived after the last compaction.
+    fn unread_bytes(&self) -> usize {
+        let streams = self.streams.borrow();
+        let bodies = streams.iter().filter_map(Weak::upgrade);
+        bodies
+            .map(|body| body.borrow_mut().stream.flow_control().used_capacity())
+            .sum()
+    }
+
+    /// Records whether unread data has filled the connection's flow control window, and evicts a waiting body if necessary.
     /// `limited_to` is the window size in bytes, or `None` if the window can still grow.
     pub(crate) fn set_window_limit(&self, limited_to: Option<usize>) {
-        let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
+        let is_full = |window| self.unread_bytes() + WINDOW_MARGIN_BYTES >= window;
         self.is_window_full.set(limited_to.is_some_and(is_full));
         self.evict_if_window_blocked();
     }
@@ -296,5 +307,58 @@ impl Drop for RecvState {
             let _ = self.stream.flow_control().release_capacity(self.queued_bytes);
             self.set_queued_bytes(0);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn data_that_arrives_after_a_compaction_can_fill_the_window() {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let (server, client) = tokio::join!(h2::server::handshake(near), h2::client::handshake(far));
+        let (mut server, (mut client, connection)) = (server.unwrap(), client.unwrap());
+        tokio::spawn(connection);
+        let bodies = Rc::<ConnectionRecvBodies>::default();
+        let mut open = async || {
+            let request = http::Request::post("http://a/").body(()).unwrap();
+            let (response, upload) = client.send_request(request, false).unwrap();
+            let (request, respond) = server.accept().await.unwrap().unwrap();
+            (
+                bodies.register(request.into_body(), None),
+                upload,
+                (response, respond),
+            )
+        };
+        let (mut admitted, _idle_upload, _admitted_stream) = open().await;
+        let (waiting, mut upload, _waiting_stream) = open().await;
+        let mut cx = Context::from_waker(Waker::noop());
+        assert!(admitted.poll_frame(&mut cx).is_pending() && waiting.poll_evicted(&cx).is_pending());
+        let mut receive = async |bytes: usize| {
+            let total = bodies.unread_bytes() + bytes;
+            upload.send_data(vec![0; bytes].into(), false).unwrap();
+            poll_fn(|cx| {
+                assert!(server.poll_accept(cx).is_pending());
+                if bodies.unread_bytes() == total {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                }
+            })
+            .await;
+        };
+
+        receive(20_000).await;
+        bodies.poll_read_bytes().set(20_000);
+        bodies.finish_connection_poll();
+        bodies.set_window_limit(Some(40_000));
+        assert!(waiting.poll_evicted(&cx).is_pending());
+
+        receive(20_000).await;
+        bodies.set_window_limit(Some(40_000));
+        assert!(waiting.poll_evicted(&cx).is_ready());
     }
 }
