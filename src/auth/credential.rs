@@ -128,7 +128,7 @@ impl StoredCredential {
     /// Returns the username or issuer name, or for an API key the first 16 hex digits of its hash.
     pub(crate) fn identifier_header_value(&self) -> HeaderValue {
         let value = match &self.username_or_issuer {
-            Some(name) => HeaderValue::from_str(name),
+            Some(name) => HeaderValue::from_bytes(name.as_bytes()),
             None => {
                 let prefix = self.hash.prefix();
                 let digit = |at: usize| b"0123456789abcdef"[((prefix >> (60 - 4 * at)) & 0xf) as usize];

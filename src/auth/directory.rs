@@ -364,7 +364,7 @@ impl Caller<'_> {
         ];
         let texts = iter::once(&*self.consumer.name).chain(self.consumer.packed_header_values.split('\n'));
         for (name, text) in names.into_iter().zip(texts).filter(|(_, text)| !text.is_empty()) {
-            if let Ok(value) = HeaderValue::from_str(text) {
+            if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
                 headers.insert(name, value);
             }
         }
@@ -481,7 +481,7 @@ mod tests {
     #[test]
     fn upstreams_are_told_as_kong_tells_them() {
         let directory = ConsumerIndex::new(&[
-            test_consumer("alice", &["paid", "beta"], &[("alice:s3", true)]),
+            test_consumer("alice", &["paid", "beta"], &[("alïce:s3", true)]),
             test_consumer("guest", &[], &[]),
             Consumer {
                 id: Some("7".to_owned()),
@@ -499,7 +499,7 @@ mod tests {
             header_values.sort_unstable();
             header_values
         };
-        let headers = header_map(&[("authorization", "Basic YWxpY2U6czM=")]);
+        let headers = header_map(&[("authorization", "Basic YWzDr2NlOnMz")]);
         assert_eq!(
             told(
                 directory
@@ -510,7 +510,7 @@ mod tests {
                 "x-consumer-custom-id: c-alice",
                 "x-consumer-groups: paid, beta",
                 "x-consumer-username: alice",
-                "x-credential-identifier: alice",
+                "x-credential-identifier: alïce",
             ]
         );
         assert_eq!(

@@ -97,7 +97,7 @@ pub fn admin_headers(token: Option<&str>) -> anyhow::Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if let Some(token) = token {
-        let mut value = HeaderValue::try_from(format!("Bearer {token}"))
+        let mut value = HeaderValue::try_from(format!("Bearer {token}").into_bytes())
             .context("the admin token contains characters that are invalid in an HTTP header")?;
         value.set_sensitive(true);
         headers.insert(AUTHORIZATION, value);

@@ -83,7 +83,7 @@ impl<'c> Prober<'c> {
         let (mut headers, mut query) = (HeaderMap::new(), form_urlencoded::Serializer::new(String::new()));
         for (_, one) in both {
             for header in &one.headers {
-                if let Ok(value) = HeaderValue::try_from(self.value(&header.value)) {
+                if let Ok(value) = HeaderValue::from_bytes(self.value(&header.value).as_bytes()) {
                     headers.append(&header.name, value);
                 }
             }

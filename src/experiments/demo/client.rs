@@ -45,7 +45,7 @@ impl DemoClient {
         let addresses = nodes.iter().map(|node| &node.proxy_address).cycle();
         Ok(Self {
             path: format!("/{path}"),
-            headers: HeaderMap::from_iter([(CLIENT_HEADER, HeaderValue::from_str(identity)?)]),
+            headers: HeaderMap::from_iter([(CLIENT_HEADER, HeaderValue::from_bytes(identity.as_bytes())?)]),
             connections: clients_for(addresses.take(connections))?,
             next_connection_index: 0,
         })

@@ -131,7 +131,7 @@ impl TemplatedRules {
             for (name, template) in found.templates.headers.iter().flatten() {
                 if !headers.contains_key(name)
                     && let Some(text) = found.render(template, &state, input, String::push_str)
-                    && let Ok(value) = HeaderValue::try_from(text)
+                    && let Ok(value) = HeaderValue::try_from(text.into_bytes())
                 {
                     headers.insert(name, value);
                 }

@@ -184,7 +184,7 @@ impl Forwarding {
     pub(crate) fn forwarded_prefix(&self, matched: &PathMatch, path: &str) -> Option<Box<HeaderValue>> {
         let change = self.path_change.as_ref().filter(|_| self.forwarded_prefix)?;
         let prefix = removed_prefix(change, matched, path)?;
-        HeaderValue::from_str(prefix).ok().map(Box::new)
+        HeaderValue::from_bytes(prefix.as_bytes()).ok().map(Box::new)
     }
 
     /// Returns whether forwarding reads, changes or copies any request header other than `Host`.
@@ -321,7 +321,7 @@ fn redirect_location(
             None => format!("{}://{host}{path}", scheme.as_str()),
         }
     };
-    HeaderValue::try_from(url).map_err(|_| PathError::Character)
+    HeaderValue::try_from(url.into_bytes()).map_err(|_| PathError::Character)
 }
 
 fn with_query(mut path: String, query: Option<&str>) -> String {

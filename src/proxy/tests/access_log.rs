@@ -54,7 +54,7 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
     let (gateway, lines) = start_with_access_log(upstream.address, more);
     for (path, status) in [("/a", 401), ("/b", 404), ("/a%2Fb", 400)] {
         let request = format!(
-            "GET {path}?x=1&apikey=secret HTTP/1.1\r\nHost: a\r\nReferer: http://a/?apikey=secret&y=2\r\n\r\n"
+            "GET {path}?x=1&apikey=secret HTTP/1.1\r\nHost: a\r\nReferer: http://a/zoë?apikey=secret&y=2\r\n\r\n"
         );
         assert_eq!(
             with_timeout(gateway.send_request(&request)).await.status(),
@@ -62,7 +62,7 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
         );
         let line = next_log_line(&lines);
         assert_eq!(line["path"], format!("{path}?x=1"));
-        assert_eq!(line["referer"], "http://a/?y=2");
+        assert_eq!(line["referer"], "http://a/zoë?y=2");
     }
     with_timeout(async {
         let mut client = gateway.connect().await;

@@ -264,7 +264,7 @@ impl EnvReader {
         let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
         let header = |(name, value): (String, String)| {
             let name = HeaderName::try_from(name).ok()?;
-            Some((name, HeaderValue::try_from(value).ok()?))
+            Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?))
         };
         let variable = "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS";
         let headers = self.parse(variable, "NAME:VALUE,NAME:VALUE", |text| {

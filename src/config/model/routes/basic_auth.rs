@@ -39,7 +39,8 @@ impl BasicAuth {
     #[must_use]
     pub fn challenge(&self) -> HeaderValue {
         let realm = self.realm.replace('\\', r"\\").replace('"', "\\\"");
-        HeaderValue::try_from(format!("Basic realm=\"{realm}\"")).unwrap_or(HeaderValue::from_static("Basic"))
+        HeaderValue::try_from(format!("Basic realm=\"{realm}\"").into_bytes())
+            .unwrap_or(HeaderValue::from_static("Basic"))
     }
 
     pub(crate) fn to_json(&self) -> Value {

@@ -120,5 +120,5 @@ fn sign_in_url(template: &str, routed: &RoutedRequest<'_, '_>) -> Option<HeaderV
         .replace("{uri}", &encoded(&original_uri(routed)))
         .replace("{method}", &encoded(routed.request.method().as_str()))
         .replace("{scheme}", routed.scheme.as_str());
-    url.replace("{host}", routed.host).try_into().ok()
+    url.replace("{host}", routed.host).into_bytes().try_into().ok()
 }

@@ -188,7 +188,7 @@ fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAu
             drop_with_aliases(&mut headers, name.as_str());
         }
     }
-    let host = HeaderValue::from_str(routed.host).ok();
+    let host = HeaderValue::from_bytes(routed.host.as_bytes()).ok();
     prepare_upstream_headers((&mut headers, None), client, host.as_ref(), &context.request_id);
     // These describe the client's body or resource, and would make the service wait for a body or return 304.
     remove_matching(&mut headers, |name| {

@@ -33,7 +33,7 @@ impl NewSession {
         }
         Some(Box::new(Self {
             request_cookie_header: HeaderMap::from_iter([(COOKIE, pair.try_into().ok()?)]),
-            set_cookie: set_cookie.try_into().ok()?,
+            set_cookie: set_cookie.into_bytes().try_into().ok()?,
         }))
     }
 }

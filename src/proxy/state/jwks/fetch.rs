@@ -112,7 +112,8 @@ async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
     let mut token = String::new();
     let mut file = tokio::fs::File::open(path).await?.take(TOKEN_BYTES_MAX as u64);
     file.read_to_string(&mut token).await?;
-    let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(io::Error::other)?;
+    let mut value =
+        HeaderValue::try_from(format!("Bearer {}", token.trim()).into_bytes()).map_err(io::Error::other)?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -228,7 +228,7 @@ impl AccessEntry {
             .as_ref()
             .map(|it| String::from_utf8_lossy(it.as_bytes()));
         if let Some(redacted) = url.and_then(|url| redact(&url)) {
-            self.referer = redacted.try_into().ok();
+            self.referer = redacted.into_bytes().try_into().ok();
         }
     }
 

@@ -234,7 +234,10 @@ impl Injector for HeaderInjector<'_> {
         if value.is_empty() {
             return;
         }
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(key), HeaderValue::try_from(value)) {
+        if let (Ok(name), Ok(value)) = (
+            HeaderName::try_from(key),
+            HeaderValue::try_from(value.into_bytes()),
+        ) {
             self.0.insert(name, value);
         }
     }

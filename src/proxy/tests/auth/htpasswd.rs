@@ -12,7 +12,7 @@ const COSTLY_HASH: &str = "$2y$09$abcdefghijklmnopqrstuuOs1BmqRD8lQ2glBQQERSo.jA
 fn start_gateway(app: &MockUpstream) -> Gateway {
     let routes = format!(
         "routes:\n\
-         - {{name: all, upstream: up, basic_auth: {{realm: 'The \"lab\"', users: ['ann:{CHEAP_HASH}', 'bob:{COSTLY_HASH}', 'ann:{{PLAIN}}second']}}}}\n\
+         - {{name: all, upstream: up, basic_auth: {{realm: 'Café \"lab\"', users: ['ann:{CHEAP_HASH}', 'bob:{COSTLY_HASH}', 'ann:{{PLAIN}}second']}}}}\n\
          - {{name: other, path: /other, upstream: up, basic_auth: {{users: 'ann:{{SHA}}3OptnM09ILoVSfbZtd3mB0IViII='}}}}\n"
     );
     Gateway::start(app.address, &routes)
@@ -49,7 +49,7 @@ async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see
     let anonymous = gateway.send_request(crate::tests::downstream::tls::GET).await;
     assert_eq!(
         (anonymous.status(), anonymous.header("www-authenticate").unwrap()),
-        (401, r#"Basic realm="The \"lab\"""#.to_owned())
+        (401, r#"Basic realm="Café \"lab\"""#.to_owned())
     );
     assert_eq!(anonymous.body_json()["message"], "Unauthorized");
 }
