@@ -9,7 +9,7 @@ from typing import Any
 Json = Any
 
 # The format is unstable: https://docs.rs/rustdoc-types describes each version.
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 
 
 class PrivateItemError(Exception):
