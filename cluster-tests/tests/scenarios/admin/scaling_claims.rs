@@ -196,6 +196,9 @@ async fn start_cluster(clock: &SettableClock) -> Cluster {
     for index in 0..4 {
         builder = builder.environment(index, variables.clone());
     }
+    // After a step of the clock, chitchat runs all the rounds that it has missed. At the default interval, they occupy the gossip
+    // thread of an unoptimized node for seconds, which is longer than a command waits.
+    let builder = builder.args(&["--gossip-interval", "1s"]);
     builder.config_yaml(CONFIG).start().await
 }
 
