@@ -4,6 +4,7 @@
 //! accepts those under the conditions in docs/internals/adr/0052, and applies OpenSSL's constraints to all chains.
 //!
 //! - `provider`: the cryptographic algorithms.
+//! - `server_configs`: makes a server use the key exchange that its client prefers.
 //! - `certified_key`: pairs a certificate with its private key.
 //! - `verifier`: the certificate verifiers for rustls.
 //! - `trust_anchors`: finds a path to a trusted certificate.
@@ -27,6 +28,7 @@ mod errors;
 mod expiry;
 mod provider;
 mod public_key;
+mod server_configs;
 #[cfg(test)]
 mod tests;
 mod trust_anchors;
@@ -41,4 +43,5 @@ pub use errors::{explain, explain_io};
 pub use expiry::expiry_warning_time;
 pub use provider::{OneKeyShare, provider};
 pub use public_key::{Certificate, unsupported_key};
+pub use server_configs::ServerConfigs;
 pub use verifier::{ClientVerifier, ServerVerifier};

@@ -107,6 +107,9 @@ def client_certificates(report: Report) -> None:
             replica.await_health()
             accepted = [answers("server", client) for client in ("envoy", "other", None)]
             report.equal("only the named client is accepted", accepted, [True, False, False])
+            connect = ["openssl", "s_client", "-groups", "X25519:P-384", "-connect", "{}:{}".format(*replica.grpc)]
+            session = subprocess.run(connect, input="", capture_output=True, text=True, timeout=30).stdout
+            report.check("a client gets the key exchange that it prefers", "Temp Key: X25519" in session)
             with Replica(env | replica.joining()) as second:
                 second.await_health()
                 report.equal("replicas find each other despite that", second.live_peers(), 1)

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::server::{Acceptor, NoServerSessionStorage};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{self, ClientConfig, ServerConfig};
-use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider};
+use weir_tls::{ClientVerifier, ServerConfigs, ServerVerifier, certified_key, explain, provider};
 
 use super::client_verifier::ClientOrReplicaVerifier;
 use super::stream::Stream;
@@ -30,7 +30,7 @@ pub(crate) struct ServerTls {
 
 struct LoadedTls {
     material: TlsMaterial,
-    server_config: Arc<ServerConfig>,
+    server_configs: ServerConfigs,
     /// The client configuration for calls to other replicas.
     replica_client_config: Arc<ClientConfig>,
 }
@@ -78,8 +78,12 @@ impl ServerTls {
     }
 
     pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server_config));
-        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+        let handshake = async {
+            let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+            let config = self.loaded.load().server_configs.select(&start.client_hello());
+            start.into_stream(config).await
+        };
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         Ok(Box::new(stream))
     }
 }
@@ -110,33 +114,40 @@ impl TlsIdentity {
 
 impl LoadedTls {
     fn new(material: TlsMaterial, files: &ServerTlsFiles) -> io::Result<Self> {
-        let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-        let builder = builder.map_err(io::Error::other)?;
-        let builder = match &material.client_ca {
+        let client_verifier = match &material.client_ca {
             Some(authorities) => {
                 let name = files.client_name.clone().map(ServerName::try_from).transpose();
-                builder.with_client_cert_verifier(Arc::new(ClientOrReplicaVerifier {
+                Some(Arc::new(ClientOrReplicaVerifier {
                     verifier: Arc::new(ClientVerifier::new(authorities).map_err(explain_error)?),
                     client_name: name
                         .map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
                     own_server_cert: material.identity.chain.first().cloned(),
                 }))
             }
-            None => builder.with_no_client_auth(),
+            None => None,
         };
         let resolver = material.identity.cert_resolver();
-        let mut server =
-            builder.with_cert_resolver(resolver.map_err(|error| file_error(&files.identity.cert, error))?);
-        server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
-        // Connections are long-lived, and a resumed session would skip the check of the client certificate.
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
+        let resolver = resolver.map_err(|error| file_error(&files.identity.cert, error))?;
+        let server_configs = ServerConfigs::new(|provider| {
+            let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+            let builder = builder.map_err(io::Error::other)?;
+            let builder = match &client_verifier {
+                Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
+                None => builder.with_no_client_auth(),
+            };
+            let mut server = builder.with_cert_resolver(resolver.clone());
+            server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
+            // Connections are long-lived, and a resumed session would skip the check of the client certificate.
+            server.session_storage = Arc::new(NoServerSessionStorage {});
+            server.send_tls13_tickets = 0;
+            io::Result::Ok(server)
+        })?;
         // The server certificate is not verified. Peer discovery only returns addresses to try, and the gossip key
         // authenticates the nodes at those addresses.
         let verifier = ServerVerifier::insecure();
         Ok(Self {
             replica_client_config: client(verifier, Some(&material.identity))?,
-            server_config: Arc::new(server),
+            server_configs,
             material,
         })
     }

@@ -153,7 +153,7 @@ fn run_handshake(client: ClientConfig, server: ServerConfig) -> Result<Connectio
 
 #[test]
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
-fn the_post_quantum_key_exchange_is_used_when_the_peer_supports_it() {
+fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
     use rustls::NamedGroup::{X25519, X25519MLKEM768};
     use rustls::crypto::CryptoProvider;
 
@@ -179,7 +179,6 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_supports_it() {
     for (client, server, expected) in [
         (browser, provider(), X25519MLKEM768),
         (provider(), strict, X25519MLKEM768),
-        (provider(), provider(), X25519MLKEM768),
         (Arc::clone(&classical), provider(), X25519),
         (provider(), classical, X25519),
     ] {

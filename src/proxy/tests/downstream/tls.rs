@@ -6,6 +6,8 @@ use rcgen::{CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use tempfile::TempDir;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::crypto::SupportedKxGroup;
+use tokio_rustls::rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{
     CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm,
@@ -98,6 +100,7 @@ impl TestCa {
             roots,
             versions: TLS12_AND_13,
             signature_schemes: None,
+            groups: weir_tls::provider().kx_groups.clone(),
             alpn: Vec::new(),
             identity: None,
         }
@@ -109,6 +112,8 @@ pub(crate) struct TestTlsClient {
     roots: RootCertStore,
     versions: &'static [&'static SupportedProtocolVersion],
     signature_schemes: Option<SignatureSchemes>,
+    /// The key exchange groups, of which only the first gets a key share.
+    groups: Vec<&'static dyn SupportedKxGroup>,
     alpn: Vec<Vec<u8>>,
     identity: Option<CertAndKey>,
 }
@@ -138,6 +143,7 @@ impl TestTlsClient {
     /// Returns a TLS connector. Connections that share the connector can resume each other's sessions.
     pub(crate) fn connector(&self) -> TlsConnector {
         let mut provider = Arc::unwrap_or_clone(weir_tls::provider());
+        provider.kx_groups.clone_from(&self.groups);
         if let Some(schemes) = self.signature_schemes {
             provider.signature_verification_algorithms.mapping = schemes;
         }
@@ -157,6 +163,7 @@ impl TestTlsClient {
             }
         };
         config.alpn_protocols = self.alpn.clone();
+        config.kx_selector = &weir_tls::OneKeyShare;
         TlsConnector::from(Arc::new(config))
     }
 
@@ -573,6 +580,34 @@ async fn sessions_are_resumed() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_client_gets_its_first_key_exchange_group_without_a_second_hello() {
+    let authority = TestCa::new();
+    authority.issue_to_files("a", &["a.test"]);
+    let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
+    let all = weir_tls::provider().kx_groups.clone();
+    let mut orders = vec![vec![X25519, SECP256R1, SECP384R1], vec![SECP256R1, SECP384R1]];
+    orders.extend((0..all.len()).map(|first| [&all[first..], &all[..first]].concat()));
+    orders.extend(all.iter().map(|&group| vec![group]));
+    for groups in orders {
+        for version in [TLS12_ONLY, TLS13_ONLY] {
+            if !groups[0].usable_for_version(version[0].version) {
+                continue;
+            }
+            let mut client = authority.trusting_client().with_version(version);
+            client.groups.clone_from(&groups);
+            let connection = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
+            let session = connection.stream.get_ref().1;
+            let group = session.negotiated_key_exchange_group().unwrap();
+            assert_eq!(
+                (group.name(), session.handshake_kind()),
+                (groups[0].name(), Some(HandshakeKind::Full)),
+                "{groups:?} with {version:?}"
+            );
+        }
+    }
 }
 
 #[tokio::test]

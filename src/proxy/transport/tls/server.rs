@@ -5,21 +5,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::crypto::ring::Ticketer;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{self, NoServerSessionStorage};
+use tokio_rustls::rustls::server::{self, Acceptor, NoServerSessionStorage};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::server::{StartHandshake, TlsStream};
 use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
-use weir_tls::{ClientVerifier, explain};
+use weir_tls::{ClientVerifier, ServerConfigs, explain};
 
 use super::certificate::{ServedCertificate, SniResolver};
 use super::client_cert::{ClientCertificate, client_name, xfcc_header_value};
 use super::expiry::FileValidity;
 use super::pem::{PemFile, hash_file_contents};
-use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
+use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError};
 use crate::transport::socket::Socket;
 
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
@@ -43,7 +43,7 @@ pub(crate) struct TlsConnection {
 
 /// The TLS configuration built from a listener's files.
 struct LoadedTls {
-    config: Arc<ServerConfig>,
+    configs: ServerConfigs,
     /// The display name of each certificate and CA file, and its expiry in Unix seconds.
     cert_expiries: Vec<FileValidity>,
     /// A hash of the files, to detect changes.
@@ -99,12 +99,12 @@ impl TlsTerminator {
         stream: Socket,
         hello: Option<server::Accepted>,
     ) -> io::Result<TlsConnection> {
-        let config = Arc::clone(&self.loaded.load().config);
-        let handshake = match hello {
-            Some(hello) => StartHandshake::from_parts(hello, stream).into_stream(config),
-            None => TlsAcceptor::from(config).accept(stream),
+        let start = match hello {
+            Some(hello) => StartHandshake::from_parts(hello, stream),
+            None => LazyConfigAcceptor::new(Acceptor::default(), stream).await?,
         };
-        let stream = handshake.await?;
+        let config = self.loaded.load().configs.select(&start.client_hello());
+        let stream = start.into_stream(config).await?;
         let client_auth = self.settings.client_auth.as_ref();
         let forwards = client_auth.is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates();
@@ -162,41 +162,44 @@ impl PemFiles {
         let expiries = served.iter().map(|one| one.validity.clone());
         let ca_expiry = self.client_ca.as_ref().and_then(PemFile::ca_expiry);
         Ok(LoadedTls {
-            config: self.server_config(section, &served)?,
+            configs: self.server_configs(section, &served)?,
             cert_expiries: names.into_iter().zip(expiries).chain(ca_expiry).collect(),
             files_digest: self.digest(),
         })
     }
 
-    fn server_config(
+    fn server_configs(
         &self,
         section: &TlsConfig,
         served: &[ServedCertificate],
-    ) -> Result<Arc<ServerConfig>, TlsError> {
+    ) -> Result<ServerConfigs, TlsError> {
         let setup = |error: &dyn std::fmt::Display| TlsError::Setup(error.to_string());
         let versions = match section.min_version {
             TlsVersion::Tls12 => TLS12_AND_13,
             TlsVersion::Tls13 => TLS13_ONLY,
         };
-        let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions);
-        let builder = builder.map_err(|error| setup(&error))?;
-        let builder = match self.client_verifier(section)? {
-            Some(verifier) => builder.with_client_cert_verifier(verifier),
-            None => builder.with_no_client_auth(),
-        };
+        let verifier = self.client_verifier(section)?;
         let certificates = SniResolver::new(served);
-        let certificates = certificates.ok_or_else(|| setup(&"no certificate configured"))?;
-        let mut config = builder.with_cert_resolver(Arc::new(certificates));
-        config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()];
-        if self.client_ca.is_none() {
-            // Stateless tickets let a client resume its session on any worker.
-            config.ticketer = Ticketer::new().map_err(|error| setup(&error))?;
-        } else {
-            // A resumed session would admit a client whose certificate has since expired.
-            config.session_storage = Arc::new(NoServerSessionStorage {});
-            config.send_tls13_tickets = 0;
-        }
-        Ok(Arc::new(config))
+        let certificates = Arc::new(certificates.ok_or_else(|| setup(&"no certificate configured"))?);
+        ServerConfigs::new(|provider| {
+            let builder = ServerConfig::builder_with_provider(provider).with_protocol_versions(versions);
+            let builder = builder.map_err(|error| setup(&error))?;
+            let builder = match &verifier {
+                Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
+                None => builder.with_no_client_auth(),
+            };
+            let mut config = builder.with_cert_resolver(certificates.clone());
+            config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()];
+            if self.client_ca.is_none() {
+                // Stateless tickets let a client resume its session on any worker.
+                config.ticketer = Ticketer::new().map_err(|error| setup(&error))?;
+            } else {
+                // A resumed session would admit a client whose certificate has since expired.
+                config.session_storage = Arc::new(NoServerSessionStorage {});
+                config.send_tls13_tickets = 0;
+            }
+            Ok(config)
+        })
     }
 
     fn client_verifier(&self, section: &TlsConfig) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
