@@ -41,7 +41,7 @@ pub use client_hello::{HelloReader, HelloState};
 pub use constraints::Purpose;
 pub use errors::{explain, explain_io};
 pub use expiry::expiry_warning_time;
-pub use provider::{OneKeyShare, provider};
+pub use provider::{OneKeyShare, install_default_provider, provider};
 pub use public_key::{Certificate, unsupported_key};
 pub use server_configs::ServerConfigs;
 pub use verifier::{ClientVerifier, ServerVerifier};

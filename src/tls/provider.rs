@@ -9,18 +9,29 @@ use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 /// Returns the crypto provider for all TLS connections.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
-        let classical = [kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-        #[expect(
-            deprecated,
-            reason = "it lacks a post-quantum key exchange, which is added here"
-        )]
-        let defaults = ring::default_provider();
-        Arc::new(CryptoProvider {
-            kx_groups: classical.into_iter().chain(post_quantum_group()).collect(),
-            ..defaults
-        })
+        let mut provider = classical_provider();
+        provider.kx_groups.extend(post_quantum_group());
+        Arc::new(provider)
     });
     Arc::clone(&PROVIDER)
+}
+
+/// Sets the provider of libraries that build their own TLS clients, unless the process has one. The default of rustls starts with
+/// P-384, which is much slower than X25519. The post-quantum group is omitted, because those clients would always send its share.
+pub fn install_default_provider() {
+    let _ = classical_provider().install_default();
+}
+
+fn classical_provider() -> CryptoProvider {
+    #[expect(
+        deprecated,
+        reason = "it lacks a post-quantum key exchange, which `provider` adds"
+    )]
+    let defaults = ring::default_provider();
+    CryptoProvider {
+        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+        ..defaults
+    }
 }
 
 /// Makes a client send one key share: for the group that the server chose before, or else for X25519. That keeps its hello within

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use http::header::{HeaderValue, USER_AGENT};
+use http::header::{HeaderName, HeaderValue, USER_AGENT};
 use hyper_util::client::legacy::Client as HttpClient;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -91,7 +91,9 @@ impl ClientConfig {
     /// Builds a `kube` client on an HTTP client with timeouts and TCP keepalive. The default `kube` layers are not used,
     /// because they log each failure as an error and retry requests. Callers in this crate do their own retries.
     fn try_client(&self) -> Result<Client, kube::Error> {
+        weir_tls::install_default_provider();
         let mut config = self.0.clone();
+        move_impersonation_to_headers(&mut config).map_err(kube::Error::HttpError)?;
         let agent = HeaderValue::from_static(concat!("weir/", env!("CARGO_PKG_VERSION")));
         config.headers.push((USER_AGENT, agent));
         if config.proxy_url.is_some() {
@@ -121,9 +123,64 @@ impl ClientConfig {
     }
 }
 
+/// Builds the headers for the impersonated user and groups, because `kube` rejects names that are not ASCII.
+fn move_impersonation_to_headers(config: &mut Config) -> Result<(), http::Error> {
+    let user = Vec::from_iter(config.auth_info.impersonate.take());
+    let groups = config.auth_info.impersonate_groups.take().unwrap_or_default();
+    for (header, names) in [("impersonate-user", user), ("impersonate-group", groups)] {
+        for name in names {
+            let value = HeaderValue::from_bytes(name.as_bytes())?;
+            config.headers.push((HeaderName::from_static(header), value));
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt as _, BufReader};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio_rustls::LazyConfigAcceptor;
+    use tokio_rustls::rustls::NamedGroup;
+    use tokio_rustls::rustls::server::Acceptor;
+
     use super::*;
+
+    /// Starts a request with the settings of `edit`, and returns the server's end of its connection.
+    async fn accept_request(scheme: &str, edit: impl FnOnce(&mut Config)) -> TcpStream {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("{scheme}://{}", server.local_addr().unwrap());
+        let mut config = Config::new(url.parse().unwrap());
+        edit(&mut config);
+        let client = ClientConfig(config).client().unwrap();
+        tokio::spawn(async move { client.apiserver_version().await });
+        server.accept().await.unwrap().0
+    }
+
+    #[tokio::test]
+    async fn the_client_prefers_x25519() {
+        let stream = accept_request("https", |config| config.accept_invalid_certs = true).await;
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream)
+            .await
+            .unwrap();
+        assert_eq!(
+            start.client_hello().named_groups().unwrap(),
+            [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]
+        );
+    }
+
+    #[tokio::test]
+    async fn impersonated_names_need_not_be_ascii() {
+        let stream = accept_request("http", |config| {
+            config.auth_info.impersonate = Some("josé".to_owned());
+            config.auth_info.impersonate_groups = Some(vec!["équipe".to_owned(), "admins".to_owned()]);
+        });
+        let (mut lines, mut sent) = (BufReader::new(stream.await).lines(), Vec::new());
+        while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
+            sent.extend(line.strip_prefix("impersonate-").map(str::to_owned));
+        }
+        assert_eq!(sent, ["user: josé", "group: équipe", "group: admins"]);
+    }
 
     #[tokio::test]
     async fn an_error_in_a_kubeconfig_does_not_quote_its_credentials() {
