@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, Response, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -22,6 +22,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 pub(super) struct OtlpHttpClient {
     name_servers: Vec<SocketAddr>,
     timeout: Duration,
+    non_ascii_headers: HeaderMap,
 }
 
 impl OtlpHttpClient {
@@ -29,7 +30,10 @@ impl OtlpHttpClient {
         let variables = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
         let read = |name| std::env::var(name).ok()?.parse::<u64>().ok();
         let millis = variables.into_iter().find_map(read);
+        let variables = ["OTEL_EXPORTER_OTLP_TRACES_HEADERS", "OTEL_EXPORTER_OTLP_HEADERS"];
+        let headers = variables.into_iter().find_map(|name| std::env::var(name).ok());
         Self {
+            non_ascii_headers: non_ascii_headers(&headers.unwrap_or_default()),
             name_servers: name_servers.to_vec(),
             timeout: millis.map_or(EXPORT_TIMEOUT, Duration::from_millis),
         }
@@ -40,6 +44,7 @@ impl OtlpHttpClient {
         let authority = uri.authority().ok_or("the collector's URL has no host")?;
         let host_header = authority.as_str().try_into()?;
         request.headers_mut().insert(header::HOST, host_header);
+        request.headers_mut().extend(self.non_ascii_headers.clone());
         let host = authority.host().trim_matches(['[', ']']);
         let port = authority.port_u16().unwrap_or(80);
         let connector = Connector::new(&self.name_servers);
@@ -62,6 +67,17 @@ impl OtlpHttpClient {
     }
 }
 
+/// Returns the headers that the exporter drops from a `list` of percent-encoded `NAME=VALUE` pairs: those that are not ASCII.
+fn non_ascii_headers(list: &str) -> HeaderMap {
+    let form = list.replace('&', "%26").replace('+', "%2B").replace(',', "&");
+    let pairs = form_urlencoded::parse(form.as_bytes()).filter(|(_, value)| !value.is_ascii());
+    let headers = pairs.filter_map(|(name, value)| {
+        let value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
+        Some((name.trim().parse::<HeaderName>().ok()?, value))
+    });
+    headers.collect()
+}
+
 #[async_trait::async_trait]
 impl HttpClient for OtlpHttpClient {
     /// Sends `request` on a temporary tokio runtime, because the SDK's export thread has none. Blocks that thread until the
@@ -69,5 +85,24 @@ impl HttpClient for OtlpHttpClient {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async { tokio::time::timeout(self.timeout, self.send(request)).await? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_headers_that_are_not_ascii_are_added() {
+        let headers =
+            non_ascii_headers("x-team=Z%C3%BCrich, x-key=a+b==,x-raw = é+&%2C=,bad name=é,x-line=é%0Aa,");
+        let added: Vec<_> = headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_bytes()))
+            .collect();
+        assert_eq!(
+            added,
+            [("x-team", "Zürich".as_bytes()), ("x-raw", "é+&,=".as_bytes())]
+        );
     }
 }
