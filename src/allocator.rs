@@ -8,9 +8,9 @@ use mimalloc::sys;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The delay in milliseconds before freed memory is returned to the OS. With mimalloc's default of one second, the memory freed
-/// by each step of a large reload accumulates. With a much shorter delay, a busy worker repeatedly takes page faults on memory
-/// that it has just freed.
+/// The delay in milliseconds before freed memory is returned to the OS. With one second or more, the memory freed by each
+/// step of a large reload accumulates. With a much shorter delay, a busy worker repeatedly takes page faults on memory that
+/// it has just freed.
 const PURGE_DELAY_MS: c_long = 200;
 
 /// The size in KiB above which a block gets its own memory mapping instead of arena space. In an arena, mimalloc clears a whole
@@ -22,6 +22,8 @@ const ARENA_OBJECT_KIB_MAX: c_long = 4 << 10;
 pub(crate) fn configure_mimalloc() {
     for (option, value) in [
         (sys::mi_option_purge_delay, PURGE_DELAY_MS),
+        // By default, arenas wait four times as long.
+        (sys::mi_option_arena_purge_mult, 1),
         (sys::mi_option_arena_max_object_size, ARENA_OBJECT_KIB_MAX),
     ] {
         // SAFETY: the call only stores a number, and no other thread exists yet. The option's `MIMALLOC_` environment variable
@@ -30,6 +32,16 @@ pub(crate) fn configure_mimalloc() {
     }
     #[cfg(target_os = "linux")]
     huge_pages::restore();
+    weir_node::memory::purge::set_function(purge);
+}
+
+/// Returns the memory that has been free for the purge delay to the OS.
+#[expect(unsafe_code, reason = "the allocator has no safe function for it")]
+fn purge() {
+    // mimalloc ignores the call on a thread that has never allocated.
+    drop(std::hint::black_box(Box::new(0_u8)));
+    // SAFETY: any thread may call it at any time.
+    unsafe { sys::mi_collect(false) };
 }
 
 /// With the feature `no_thp`, mimalloc never asks for huge pages. But while the binary loads, it also disables them for the whole

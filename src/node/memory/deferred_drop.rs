@@ -4,13 +4,14 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the freeing thread sleeps before it exits. It must exceed the purge delay in `src/allocator.rs`.
+use super::purge;
+
+/// How long the freeing thread sleeps before it purges. It must exceed the purge delay in `src/allocator.rs`.
 const ALLOCATOR_PURGE_WAIT: Duration = Duration::from_millis(250);
 
 /// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
 ///
-/// mimalloc has no purge timer. It purges only when a thread releases a page or exits after the purge delay. On an idle node,
-/// neither would happen without this thread.
+/// The monitor also purges, but only once a second, and until then the memory counts toward the memory budget.
 pub fn drop_in_background(value: impl Send + 'static) {
     // If the spawn fails, the value is dropped here together with the closure.
     let _ = std::thread::Builder::new()
@@ -18,8 +19,7 @@ pub fn drop_in_background(value: impl Send + 'static) {
         .spawn(move || {
             drop(value);
             std::thread::sleep(ALLOCATOR_PURGE_WAIT);
-            // The allocator only notices the exit of a thread that has allocated.
-            drop(std::hint::black_box(Box::new(0_u8)));
+            purge::run();
         });
 }
 

@@ -175,7 +175,7 @@ impl Monitor {
         CapacityStats::new(&self.limiter, &self.sources.decision_counts)
     }
 
-    /// Logs and publishes problems, and collects the history of clients, until the gossip thread stops.
+    /// Logs and publishes problems, collects the history of clients and purges free memory, until the gossip thread stops.
     pub(crate) async fn run(self: Arc<Self>) {
         // Logs only the detected problems. A problem that is raised in another `Problems` set is logged by that set.
         let logged = Problems::default();
@@ -189,6 +189,7 @@ impl Monitor {
             if self.cluster.has_stopped() {
                 return;
             }
+            crate::memory::purge::run();
             self.history.collect(wall_clock());
             self.observe_members(wall_clock());
             self.update_rejections(&mut split_detector);

@@ -56,20 +56,31 @@ fn check(head: &str, item: fn(usize) -> String, count: usize, [rest_max, peak_ma
     assert!(peak <= peak_max, "{peak} bytes each at the peak");
 }
 
+const CONSUMERS: &str = "all_routes: {auth: on}\nconsumers:\n";
+
+fn consumer(n: usize) -> String {
+    format!(
+        "- {{name: c{n}, groups: [g{}], keys: ['sha256:{n:064x}']}}\n",
+        n % 5
+    )
+}
+
 #[test]
 fn a_consumer_takes_at_most_1100_bytes_and_2500_during_a_reload() {
-    let consumer = |n| {
-        format!(
-            "- {{name: c{n}, groups: [g{}], keys: ['sha256:{n:064x}']}}\n",
-            n % 5
-        )
-    };
-    check(
-        "all_routes: {auth: on}\nconsumers:\n",
-        consumer,
-        20_000,
-        [1_100, 2_500],
-    );
+    check(CONSUMERS, consumer, 20_000, [1_100, 2_500]);
+}
+
+#[test]
+fn an_idle_node_returns_the_memory_of_a_reload_with_the_default_purge_delay() {
+    let consumers: String = (0..20_000).map(consumer).collect();
+    let node = Node::with(format!("{BASE}{CONSUMERS}{consumers}"), &[]);
+    node.becomes_ready();
+    reload(&node);
+    // The previous configuration and the parsed file are about half of the peak.
+    wait_for(|| match usage(&node) {
+        (rest, peak) if rest <= peak / 5 * 4 => Ok(()),
+        (rest, peak) => Err(format!("{rest} of {peak} bytes are still resident")),
+    });
 }
 
 #[test]
