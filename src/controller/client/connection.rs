@@ -123,17 +123,40 @@ impl ClientConfig {
     }
 }
 
-/// Builds the headers for the impersonated user and groups, because `kube` rejects names that are not ASCII.
+/// Builds the impersonation headers, because `kube` rejects values that are not ASCII.
 fn move_impersonation_to_headers(config: &mut Config) -> Result<(), http::Error> {
-    let user = Vec::from_iter(config.auth_info.impersonate.take());
-    let groups = config.auth_info.impersonate_groups.take().unwrap_or_default();
-    for (header, names) in [("impersonate-user", user), ("impersonate-group", groups)] {
-        for name in names {
-            let value = HeaderValue::from_bytes(name.as_bytes())?;
-            config.headers.push((HeaderName::from_static(header), value));
+    let user = &mut config.auth_info;
+    let fields = [
+        ("user".to_owned(), Vec::from_iter(user.impersonate.take())),
+        ("uid".to_owned(), Vec::from_iter(user.impersonate_uid.take())),
+        (
+            "group".to_owned(),
+            user.impersonate_groups.take().unwrap_or_default(),
+        ),
+    ];
+    let extras = user.impersonate_user_extra.take().into_iter().flatten();
+    let extras = extras.map(|(key, values)| (format!("extra-{}", escape_extra_key(&key)), values));
+    for (field, values) in fields.into_iter().chain(extras) {
+        let name = HeaderName::try_from(format!("impersonate-{field}"))?;
+        for value in values {
+            config
+                .headers
+                .push((name.clone(), HeaderValue::from_bytes(value.as_bytes())?));
         }
     }
     Ok(())
+}
+
+/// Percent-encodes `%` and the bytes that a header name cannot have (RFC 9110 §5.6.2), as the API server expects.
+fn escape_extra_key(key: &str) -> String {
+    let escaped = key.bytes().map(|byte| {
+        if byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02x}")
+        }
+    });
+    escaped.collect()
 }
 
 #[cfg(test)]
@@ -174,12 +197,24 @@ mod tests {
         let stream = accept_request("http", |config| {
             config.auth_info.impersonate = Some("josé".to_owned());
             config.auth_info.impersonate_groups = Some(vec!["équipe".to_owned(), "admins".to_owned()]);
+            config.auth_info.impersonate_uid = Some("7".to_owned());
+            let extra = ("example.com/team".to_owned(), vec!["Zürich".to_owned()]);
+            config.auth_info.impersonate_user_extra = Some([extra].into());
         });
         let (mut lines, mut sent) = (BufReader::new(stream.await).lines(), Vec::new());
         while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
             sent.extend(line.strip_prefix("impersonate-").map(str::to_owned));
         }
-        assert_eq!(sent, ["user: josé", "group: équipe", "group: admins"]);
+        assert_eq!(
+            sent,
+            [
+                "user: josé",
+                "uid: 7",
+                "group: équipe",
+                "group: admins",
+                "extra-example.com%2fteam: Zürich"
+            ]
+        );
     }
 
     #[tokio::test]
