@@ -70,12 +70,19 @@ impl OtlpHttpClient {
 /// Returns the headers that the exporter drops from a `list` of percent-encoded `NAME=VALUE` pairs: those that are not ASCII.
 fn non_ascii_headers(list: &str) -> HeaderMap {
     let form = list.replace('&', "%26").replace('+', "%2B").replace(',', "&");
-    let pairs = form_urlencoded::parse(form.as_bytes()).filter(|(_, value)| !value.is_ascii());
-    let headers = pairs.filter_map(|(name, value)| {
-        let value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
-        Some((name.trim().parse::<HeaderName>().ok()?, value))
-    });
-    headers.collect()
+    let mut headers = HeaderMap::new();
+    for (name, value) in form_urlencoded::parse(form.as_bytes()) {
+        let Ok(name) = name.trim().parse::<HeaderName>() else {
+            continue;
+        };
+        // The exporter sends a value as it is written if it does not decode to UTF-8. The last value of a name wins.
+        if value.is_ascii() || value.contains(char::REPLACEMENT_CHARACTER) {
+            headers.remove(name);
+        } else if let Ok(value) = HeaderValue::from_bytes(value.trim().as_bytes()) {
+            headers.insert(name, value);
+        }
+    }
+    headers
 }
 
 #[async_trait::async_trait]
@@ -94,15 +101,22 @@ mod tests {
 
     #[test]
     fn only_headers_that_are_not_ascii_are_added() {
-        let headers =
-            non_ascii_headers("x-team=Z%C3%BCrich, x-key=a+b==,x-raw = é+&%2C=,bad name=é,x-line=é%0Aa,");
-        let added: Vec<_> = headers
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_bytes()))
-            .collect();
-        assert_eq!(
-            added,
-            [("x-team", "Zürich".as_bytes()), ("x-raw", "é+&,=".as_bytes())]
-        );
+        for (list, expected) in [
+            ("x-a=Z%C3%BCrich, x-b=a+b==", Some("Zürich")),
+            ("x-b=b, x-a = é+&%2C=,", Some("é+&,=")),
+            ("x-a=plain,x-a=é,x-a=ü", Some("ü")),
+            ("x-a=é,x-a=plain", None),
+            ("x-a=token%ab", None),
+            ("x-a=é%0Aa,bad name=é", None),
+        ] {
+            let headers = non_ascii_headers(list);
+            let added = headers
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_bytes()));
+            assert!(
+                added.eq(expected.map(|value| ("x-a", value.as_bytes()))),
+                "{list}: {headers:?}"
+            );
+        }
     }
 }
