@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::charts::{self, ChartLine};
 use super::summary::{Comparison, result_row};
@@ -10,7 +10,7 @@ use crate::compare::fault;
 use crate::compare::gossip_traffic::GossipSample;
 use crate::compare::measurement::ModeResult;
 
-const STYLE: &str = include_str!("page.css");
+const STYLE: Html = Html::from_already_escaped_const(include_str!("page.css"));
 
 /// Returns the complete HTML page.
 ///
@@ -31,7 +31,7 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Weir: sync mode comparison" }
-                style { (PreEscaped(STYLE)) (PreEscaped(charts::chart_colour_css(first.nodes))) }
+                style { (STYLE) (Html::from_already_escaped(charts::chart_colour_css(first.nodes))) }
             }
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
@@ -63,7 +63,7 @@ pub(crate) fn render_page(comparison: &Comparison) -> anyhow::Result<String> {
     Ok(page.into_string())
 }
 
-fn render_section((title, explanation, figures): &PageSection) -> Markup {
+fn render_section((title, explanation, figures): &PageSection) -> Html {
     html! {
         section {
             h2 { (title) }
@@ -71,7 +71,7 @@ fn render_section((title, explanation, figures): &PageSection) -> Markup {
             div.figures {
                 @for (caption, svg) in figures {
                     figure {
-                        (PreEscaped(svg))
+                        (Html::from_already_escaped(svg.clone()))
                         figcaption { (caption) }
                     }
                 }
@@ -80,7 +80,7 @@ fn render_section((title, explanation, figures): &PageSection) -> Markup {
     }
 }
 
-fn render_result_table(comparison: &Comparison) -> Markup {
+fn render_result_table(comparison: &Comparison) -> Html {
     html! {
         div.scroll {
             table {
@@ -100,11 +100,11 @@ fn render_result_table(comparison: &Comparison) -> Markup {
 }
 
 /// Renders one entry of a legend.
-fn render_key(name: &str, css_colour: &str) -> Markup {
+fn render_key(name: &str, css_colour: &str) -> Html {
     html! { span.key { i style={ "background: " (css_colour) } {} (name) } }
 }
 
-fn caption(title: &str, lines: &[ChartLine]) -> Markup {
+fn caption(title: &str, lines: &[ChartLine]) -> Html {
     html! {
         (title) ". "
         @for line in lines {
@@ -115,7 +115,7 @@ fn caption(title: &str, lines: &[ChartLine]) -> Markup {
 }
 
 /// A heading, an explanation, and figures as (caption, SVG) pairs.
-type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
+type PageSection = (&'static str, Html, Vec<(Html, String)>);
 
 fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let runs = &comparison.runs;
@@ -198,7 +198,7 @@ fn gossip_bandwidth_series(samples: &[GossipSample]) -> Vec<(f64, f64)> {
 }
 
 /// Returns the caption and the chart of the distributions in `lines`.
-fn distribution_figure(title: &str, lines: &[ChartLine]) -> anyhow::Result<(Markup, String)> {
+fn distribution_figure(title: &str, lines: &[ChartLine]) -> anyhow::Result<(Html, String)> {
     Ok((caption(title, lines), charts::draw_distributions(lines, title)?))
 }
 
