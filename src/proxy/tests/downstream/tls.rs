@@ -6,15 +6,16 @@ use rcgen::{CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use tempfile::TempDir;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::crypto::SupportedKxGroup;
 use tokio_rustls::rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use tokio_rustls::rustls::crypto::{ActiveKeyExchange, SupportedKxGroup};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{
     CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm,
 };
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{
-    ClientConfig, HandshakeKind, RootCertStore, SignatureScheme, SupportedProtocolVersion,
+    ClientConfig, HandshakeKind, NamedGroup, ProtocolVersion, RootCertStore, SignatureScheme,
+    SupportedProtocolVersion,
 };
 
 use crate::server::reload::ReloadError;
@@ -582,28 +583,52 @@ async fn sessions_are_resumed() {
     .await;
 }
 
+/// A group that a client also lists in a hello whose TLS version cannot use it.
+#[derive(Debug)]
+struct AlwaysListed(&'static dyn SupportedKxGroup);
+
+impl SupportedKxGroup for AlwaysListed {
+    fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, tokio_rustls::rustls::Error> {
+        self.0.start()
+    }
+
+    fn name(&self) -> NamedGroup {
+        self.0.name()
+    }
+
+    fn usable_for_version(&self, _: ProtocolVersion) -> bool {
+        true
+    }
+}
+
 #[tokio::test]
-async fn a_client_gets_its_first_key_exchange_group_without_a_second_hello() {
+async fn a_client_gets_its_first_usable_key_exchange_group_without_a_second_hello() {
     let authority = TestCa::new();
     authority.issue_to_files("a", &["a.test"]);
     let (gateway, _upstream) = start_tls_gateway(&authority, SINGLE_CERT_YAML, "").await;
     let all = weir_tls::provider().kx_groups.clone();
     let mut orders = vec![vec![X25519, SECP256R1, SECP384R1], vec![SECP256R1, SECP384R1]];
+    orders.push(all.iter().rev().copied().collect());
+    orders.push([&all[3..], &[SECP256R1, X25519, SECP384R1]].concat());
     orders.extend((0..all.len()).map(|first| [&all[first..], &all[..first]].concat()));
     orders.extend(all.iter().map(|&group| vec![group]));
     for groups in orders {
         for version in [TLS12_ONLY, TLS13_ONLY] {
-            if !groups[0].usable_for_version(version[0].version) {
-                continue;
-            }
+            let mut usable = groups
+                .iter()
+                .filter(|it| it.usable_for_version(version[0].version));
+            let Some(expected) = usable.next() else { continue };
             let mut client = authority.trusting_client().with_version(version);
-            client.groups.clone_from(&groups);
+            let listed = groups
+                .iter()
+                .map(|&group| &*Box::leak(Box::new(AlwaysListed(group))) as _);
+            client.groups = listed.collect();
             let connection = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
             let session = connection.stream.get_ref().1;
             let group = session.negotiated_key_exchange_group().unwrap();
             assert_eq!(
                 (group.name(), session.handshake_kind()),
-                (groups[0].name(), Some(HandshakeKind::Full)),
+                (expected.name(), Some(HandshakeKind::Full)),
                 "{groups:?} with {version:?}"
             );
         }
