@@ -9,17 +9,17 @@ use std::pin::Pin;
 
 use hickory_resolver::config::ConnectionConfig;
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::xfer::DnsHandle;
 use hickory_resolver::proto::op::{DnsRequest, Edns};
 use hickory_resolver::{ConnectionProvider, PoolContext};
 
 use super::CacheBypassFlags;
+use super::malformed::CheckingRuntime;
 
 /// A connection provider that sets the same cache bypass flags on every query.
 #[derive(Clone, Default)]
 pub(super) struct CacheBypassProvider {
-    runtime: TokioRuntimeProvider,
+    runtime: CheckingRuntime,
     flags: CacheBypassFlags,
 }
 
@@ -30,13 +30,13 @@ pub(super) struct CacheBypassConnection<C> {
     flags: CacheBypassFlags,
 }
 
-type InnerConnection = <TokioRuntimeProvider as ConnectionProvider>::Conn;
+type InnerConnection = <CheckingRuntime as ConnectionProvider>::Conn;
 
 impl CacheBypassProvider {
     /// Creates a provider that sets `flags`.
     pub(super) fn new(flags: CacheBypassFlags) -> Self {
         Self {
-            runtime: TokioRuntimeProvider::default(),
+            runtime: CheckingRuntime::default(),
             flags,
         }
     }
@@ -45,7 +45,7 @@ impl CacheBypassProvider {
 impl ConnectionProvider for CacheBypassProvider {
     type Conn = CacheBypassConnection<InnerConnection>;
     type FutureConn = Pin<Box<dyn Future<Output = Result<Self::Conn, NetError>> + Send + 'static>>;
-    type RuntimeProvider = TokioRuntimeProvider;
+    type RuntimeProvider = CheckingRuntime;
 
     fn new_connection(
         &self,

@@ -8,6 +8,7 @@
 //! - `search`: the order of names and name servers.
 //! - `srv`: SRV records.
 //! - `cache_bypass`: queries that miss a name server's cache.
+//! - `malformed`: responses that cannot be parsed.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,6 +18,7 @@
 mod cache_bypass;
 mod hosts;
 mod lookup;
+mod malformed;
 mod search;
 mod srv;
 mod system;

@@ -47,7 +47,7 @@ pub(super) enum QueryError {
     OneFamilyFailed(NetError),
     /// The server responded with an error, such as SERVFAIL or REFUSED.
     ErrorResponse(NetError),
-    /// The server did not respond.
+    /// The server did not respond, or its response was malformed.
     Unreachable(NetError),
 }
 

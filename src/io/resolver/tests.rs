@@ -7,7 +7,7 @@ use hickory_resolver::proto::rr::{RData, Record};
 use tokio::net::UdpSocket;
 
 use super::*;
-use Reply::{Address, Code, Silence};
+use Reply::{Address, Code, Malformed, Silence};
 
 /// A server's reaction to a query.
 #[derive(Clone, Copy)]
@@ -15,6 +15,8 @@ enum Reply {
     /// Responds with this IP address if the query type (A or AAAA) matches its family.
     Address(&'static str),
     Code(ResponseCode),
+    /// Responds without the last byte of the message.
+    Malformed,
     Silence,
 }
 
@@ -37,22 +39,33 @@ async fn start_dns_server(
             if kind == RecordType::A && !log.lock().unwrap().contains(&name) {
                 log.lock().unwrap().push(name.clone());
             }
-            let mut response = Message::response(request.metadata.id, request.metadata.op_code);
-            match reply(&name, kind) {
+            let response = match reply(&name, kind) {
                 Silence => continue,
-                Code(code) => response.metadata.response_code = code,
-                Address(ip) => {
-                    let data = RData::from(ip.parse::<IpAddr>().unwrap());
-                    let record = (data.record_type() == kind)
-                        .then(|| Record::from_rdata(query.name().clone(), 9, data));
-                    response.answers.extend(record);
-                }
-            }
-            response.queries.push(query);
-            socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
+                Code(code) => encode_response(&request, code, &[]),
+                Address(ip) => encode_response(&request, ResponseCode::NoError, &[ip.parse().unwrap()]),
+                Malformed => malformed_response(&request),
+            };
+            socket.send_to(&response, client).await.unwrap();
         }
     });
     (address, names)
+}
+
+/// Returns a response with those of `addresses` whose family matches the query type.
+fn encode_response(request: &Message, code: ResponseCode, addresses: &[IpAddr]) -> Vec<u8> {
+    let query = &request.queries[0];
+    let mut response = Message::error_msg(request.metadata.id, request.metadata.op_code, code);
+    let records = addresses
+        .iter()
+        .map(|&ip| Record::from_rdata(query.name().clone(), 9, RData::from(ip)));
+    response.add_answers(records.filter(|record| record.record_type() == query.query_type()));
+    response.add_query(query.clone()).to_vec().unwrap()
+}
+
+fn malformed_response(request: &Message) -> Vec<u8> {
+    let mut response = encode_response(request, ResponseCode::NoError, &[]);
+    response.pop();
+    response
 }
 
 fn build_resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
@@ -135,6 +148,52 @@ async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses()
     }
 }
 
+/// Resolves a name with a timeout that is longer than the test waits.
+async fn resolve_before_any_timeout(servers: &[SocketAddr]) -> String {
+    let resolver = build_resolver("", "options timeout:30", servers);
+    let found = tokio::time::timeout(Duration::from_secs(20), resolve_to_text(&resolver, "app.test."));
+    found.await.expect("the lookup waits for its timeout")
+}
+
+#[tokio::test]
+async fn a_malformed_response_ends_its_query_at_once() {
+    let (healthy, _) = start_dns_server(|_, _| Address(PUBLIC_IP)).await;
+    let (broken, _) = start_dns_server(|_, _| Malformed).await;
+    let (ipv4_only, _) = start_dns_server(|_, kind| match kind {
+        RecordType::A => Address(PRIVATE_IP),
+        _ => Malformed,
+    })
+    .await;
+    assert_eq!(
+        resolve_before_any_timeout(&[ipv4_only, healthy]).await,
+        PRIVATE_IP
+    );
+    assert_eq!(resolve_before_any_timeout(&[broken, healthy]).await, PUBLIC_IP);
+    let error = resolve_before_any_timeout(&[broken]).await;
+    assert!(error.contains("malformed DNS response"), "{error}");
+}
+
+#[tokio::test]
+async fn a_malformed_datagram_with_another_source_or_id_is_ignored() {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let stranger = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let server = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut buffer = [0; 1500];
+        while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
+            let request = Message::from_vec(&buffer[..length]).unwrap();
+            let mut forged = malformed_response(&request);
+            stranger.send_to(&forged, client).await.unwrap();
+            forged[1] ^= 1;
+            let genuine = encode_response(&request, ResponseCode::NoError, &[PRIVATE_IP.parse().unwrap()]);
+            for datagram in [&forged[..], &[], &buffer[..1], &genuine] {
+                socket.send_to(datagram, client).await.unwrap();
+            }
+        }
+    });
+    assert_eq!(resolve_before_any_timeout(&[server]).await, PRIVATE_IP);
+}
+
 #[tokio::test]
 async fn only_the_first_server_can_prove_that_a_name_has_no_address() {
     let (missing, empty) = (Code(ResponseCode::NXDomain), Code(ResponseCode::NoError));
@@ -144,6 +203,7 @@ async fn only_the_first_server_can_prove_that_a_name_has_no_address() {
         (Code(ResponseCode::ServFail), false),
         (Code(ResponseCode::Refused), false),
         (Silence, false),
+        (Malformed, false),
     ] {
         let (first, _) = start_dns_server(move |_, _| reply).await;
         let (second, _) = start_dns_server(move |_, _| missing).await;
