@@ -129,7 +129,9 @@ fn gateway_name(number: usize) -> String {
 /// Returns the configuration file of every node. The measured rule applies to all paths except those of the probes, which have
 /// their own routes.
 fn node_config_yaml(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String {
-    let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.traffic_period());
+    let (nodes, limit, period) = (args.nodes, args.limit, args.traffic_period());
+    // A JSON string is also a YAML string.
+    let by = serde_json::Value::from(args.limit_by.to_string());
     let (measured, probed) = (&measured.address, &probed.address);
     // With a single upstream, the probes warm up the connections for the measured traffic.
     let (upstream, more) = if measured == probed {
@@ -154,9 +156,25 @@ fn node_config_yaml(args: &CompareArgs, measured: &Upstream, probed: &Upstream) 
     }
     let _ = writeln!(
         yaml,
-        "rules:\n  - {{name: judged, route: judged, by: \"{by}\", windows: [{limit}]}}\n  \
+        "rules:\n  - {{name: judged, route: judged, by: {by}, windows: [{limit}]}}\n  \
          - {{name: latency, route: latency, by: \"header:{CLIENT_HEADER}\", windows: [{limit}]}}\n  \
          - {{name: {CONVERGENCE_PROBE_RULE}, route: {CONVERGENCE_PROBE_RULE}, by: \"header:{CLIENT_HEADER}\", windows: [{CONVERGENCE_PROBE_LIMIT}/{period}]}}"
     );
     yaml
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_and_backslashes_in_the_key_reach_the_nodes_unchanged() {
+        let args = CompareArgs::from_flags(&["--limit-by", r#"query:a"b\n"#]);
+        let upstream = Upstream {
+            address: "127.0.0.1:1".to_owned(),
+        };
+        let yaml = node_config_yaml(&args, &upstream, &upstream);
+        let config = weir_config::Config::from_yaml("test", &yaml).unwrap();
+        assert_eq!(config.limits.rules[0].rule.count_by, args.limit_by);
+    }
 }
