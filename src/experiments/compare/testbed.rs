@@ -173,7 +173,7 @@ mod tests {
         let upstream = Upstream {
             address: "127.0.0.1:1".to_owned(),
         };
-        let yaml = node_config_yaml(&args, &upstream, &upstream);
+        let yaml = format!("node_id: a\n{}", node_config_yaml(&args, &upstream, &upstream));
         let config = weir_config::Config::from_yaml("test", &yaml).unwrap();
         assert_eq!(config.limits.rules[0].rule.count_by, args.limit_by);
     }
