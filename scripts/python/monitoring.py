@@ -120,7 +120,7 @@ def configuration(upstream: Address) -> dict[str, Any]:
 
 @contextmanager
 def troubled_nodes() -> Iterator[tuple[list[Node], list[Address]]]:
-    """The nodes of a cluster, and the admin addresses of all that is scraped."""
+    """The nodes that get traffic, and the admin addresses of all that is scraped."""
     with ExitStack() as stack, tempfile.TemporaryDirectory() as directory:
         echo, upstream = weir_echo()
         stack.enter_context(echo)
@@ -156,6 +156,8 @@ def troubled_nodes() -> Iterator[tuple[list[Node], list[Address]]]:
         crashed.signal(signal.SIGKILL)
         # The key that belongs to the certificate of the third is replaced by what is none.
         certificate.key.write_text("no key")
+        # A full table evicts ended windows before their audit, so the many clients get a node outside the cluster.
+        nodes.append(stack.enter_context(Node("f", config, "--cluster-id", "flooded")))
         yield nodes, [*(node.admin for node in nodes), alone.admin, crashed.admin]
 
 
@@ -180,6 +182,8 @@ def trouble(nodes: list[Node], stop: threading.Event) -> None:
     stranger = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     # The second node has windows of its own.
     burst = [HTTPConnection(*node.listen, timeout=10) for _ in range(20) for node in (first, nodes[2])]
+    flood = HTTPConnection(*nodes[-1].listen, timeout=10)
+    others = [(burst[0], "/down")] * 20 + [(burst[0], "/strict")] + [(flood, "/")] * (CLIENTS // 20)
     client = 0
     while not stop.is_set():
         first.signal(signal.SIGHUP)
@@ -187,10 +191,10 @@ def trouble(nodes: list[Node], stop: threading.Event) -> None:
             connection.request("GET", "/", headers={"x-client": "burst"})
         for connection in burst:
             connection.getresponse().read()
-        for path in ["/down"] * 20 + ["/strict"] + ["/"] * (CLIENTS // 20):
+        for connection, path in others:
             client += 1
-            burst[0].request("GET", path, headers={"x-client": f"client-{client}"})
-            burst[0].getresponse().read()
+            connection.request("GET", path, headers={"x-client": f"client-{client}"})
+            connection.getresponse().read()
         for _ in range(50):
             stranger.sendto(b"not for you", first.gossip)
         time.sleep(0.2)
