@@ -24,6 +24,8 @@ PARTITION = "differential::each_side"
 FULL_TABLE = "differential::a_full_table"
 STARVED = "differential::a_starved_node"
 THROTTLED = "directed::a_throttled_arbiter"
+REMAINDER = "tests::costs::the_remainder"
+MIXED_FLOOD = "tests::costs::a_flood"
 BILLS = "clients::tests::bills"
 
 
@@ -108,7 +110,44 @@ MUTATIONS = [
         "tests::bursts::no_request_waits",
     ),
     skip("leases-outlive-their-ledger", "lease/window/holder.rs", "ceiling_without_ledger", "1 << 20", NO_FAULT),
+    skip("no-reserve", "decide/waiting/leases.rs", "may_wait_in_reserve", "false", "tests::costs::a_cheaper_request"),
+    Mutation(
+        "reserve-adds-to-demand",
+        "decide/waiting/leases.rs",
+        "if !try_assign_hits(&mut left, waiter)",
+        "$ && !ON",
+        "tests::costs::requests_in_reserve",
+    ),
     # Buckets and slots.
+    skip("no-wait-for-remainders", "lease/pool/ledger/entry.rs", "returnable_tokens", "0", REMAINDER),
+    Mutation(
+        "remainders-count-as-holds",
+        "lease/pool/ledger/mod.rs",
+        "refill_nanos(of_others)",
+        "refill_nanos(if ON { 0 } else { of_others })",
+        REMAINDER,
+    ),
+    Mutation(
+        "no-recall-of-remainders",
+        "lease/pool/ledger/rounds.rs",
+        "self.returnable_tokens(cluster) > 0",
+        "$ && !ON",
+        "tests::costs::no_request_times_out",
+    ),
+    Mutation(
+        "wait-despite-refill",
+        "lease/pool/ledger/entry.rs",
+        "shape.refill_time(in_transit) > cluster.reply_timeout",
+        "($ || ON)",
+        MIXED_FLOOD,
+    ),
+    Mutation(
+        "wait-despite-refunds",
+        "lease/pool/ledger/entry.rs",
+        "self.report.token_holds.refunded == 0",
+        "($ || ON)",
+        MIXED_FLOOD,
+    ),
     Mutation(
         "own-costs-count-as-holds",
         "lease/pool/state/account.rs",

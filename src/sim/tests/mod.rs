@@ -6,6 +6,7 @@ mod bounded_restarts;
 mod bursts;
 mod capacity;
 mod changes;
+mod costs;
 mod floods;
 mod leaving_bounded_mode;
 mod levels;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::{QueuesRef, WaitHandle, WaitKind, WaitQueues, Waiter, waiters};
+use super::{QueuesRef, ROW_WAITERS_MAX, WaitHandle, WaitKind, WaitQueues, Waiter, waiters};
 use crate::table::RowRef;
 use crate::table::tokens::TokenShortfall;
 
@@ -34,7 +34,22 @@ fn try_deduct_waiter_cost(unused: &mut u64, waiter: &Waiter) -> bool {
     rest.map(|rest| *unused = rest).is_some()
 }
 
+/// Returns whether `waiter` fits the `left` hits of a limit. If it does, and waits for no other row, deducts its cost.
+fn try_assign_hits(left: &mut u64, waiter: &Waiter) -> bool {
+    let fits = waiter.hits <= *left;
+    *left -= if fits { waiter.hits_if_single_row() } else { 0 };
+    fits
+}
+
 impl WaitQueues {
+    /// Returns whether a request that the earlier ones leave no hits for may wait anyway, in case a more expensive one is denied.
+    pub(crate) fn may_wait_in_reserve(&self, shortfall: TokenShortfall) -> bool {
+        let shard = self.shard(shortfall.row);
+        shard
+            .get(&shortfall.row)
+            .is_some_and(|queue| shortfall.hits < queue.largest_cost && queue.waiters.len() < ROW_WAITERS_MAX)
+    }
+
     /// Returns whether the requests that wait for `row` and no other row need at least `left` hits in total.
     #[must_use]
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
@@ -69,10 +84,19 @@ impl WaitQueues {
 
     /// Assigns the `left` hits of `row` to its waiting requests in queue order, and denies the requests that do not fit.
     pub fn remain(&self, row: RowRef, mut left: u64) {
+        self.deny_unless(row, |waiter| try_assign_hits(&mut left, waiter));
+    }
+
+    /// Like [`WaitQueues::remain`], but keeps a request **in reserve** if it is cheaper than an earlier one. If other nodes take
+    /// some of the `remaining` hits, the earlier request is denied, and the cheaper one may still fit.
+    pub(crate) fn deny_waiters_that_cannot_fit(&self, row: RowRef, remaining: u64) {
+        let (mut left, mut largest_cost) = (remaining, 0);
         self.deny_unless(row, |waiter| {
-            let fits = waiter.hits <= left;
-            left -= if fits { waiter.hits_if_single_row() } else { 0 };
-            fits
+            let fits = try_assign_hits(&mut left, waiter);
+            if fits {
+                largest_cost = largest_cost.max(waiter.hits_if_single_row());
+            }
+            fits || waiter.hits < largest_cost
         });
     }
 
@@ -95,10 +119,14 @@ impl WaitQueues {
         denied.iter().for_each(|waiter| waiter.deny(Some(row)));
     }
 
-    /// Returns the demand for `row`, whose lease has `unused` hits.
-    pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> LeaseDemand {
+    /// Returns the demand for `row`, whose lease has `unused` hits, and whose limit has `left` hits. It omits requests in
+    /// reserve, even if they fit the lease. Otherwise the arbiter would find too few hits for the requests ahead of them.
+    pub(crate) fn demand(&self, row: RowRef, mut unused: u64, mut left: u64) -> LeaseDemand {
         let mut demand = LeaseDemand::default();
         for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_being_decided()) {
+            if !try_assign_hits(&mut left, waiter) {
+                continue;
+            }
             demand.has_multi_row_waiters |= !waiter.awaits_single_row;
             if try_deduct_waiter_cost(&mut unused, waiter) {
                 demand.covered_hits += waiter.hits;

@@ -83,7 +83,7 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     // The hits of a request that is being decided may be in the count already.
     waiting[0].set_being_decided(true);
     assert!(!queues.is_spoken_for(row_ref(1), 3));
-    let demand = queues.demand(row_ref(1), 1);
+    let demand = queues.demand(row_ref(1), 1, u64::MAX);
     assert_eq!((demand.covered_hits, demand.uncovered_hits), (1, 1));
     queues.remain(row_ref(1), 2);
     assert_eq!(were_woken(&flags)[..4], [false, true, false, false]);
@@ -92,6 +92,32 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     // A request that also waits for another row may be denied there, so its hits are not treated as reserved.
     let _of_two = queues.enter(&[shortfall(1, 1), shortfall(2, 1)]).unwrap();
     assert!(!queues.is_spoken_for(row_ref(1), 1));
+}
+
+#[test]
+fn a_cheaper_request_waits_in_reserve_without_adding_to_the_demand() {
+    let queues = WaitQueues::default();
+    let (_waiting, flags) = enqueue_waiters(&queues, &[3, 3, 1, 2, 1]);
+    assert!(queues.may_wait_in_reserve(shortfall(1, 2)) && !queues.may_wait_in_reserve(shortfall(1, 3)));
+    queues.deny_waiters_that_cannot_fit(row_ref(1), 3);
+    assert_eq!(were_woken(&flags), [false, true, false, false, false]);
+    for unused in [0, 1] {
+        let demand = queues.demand(row_ref(1), unused, 3);
+        assert_eq!((demand.covered_hits, demand.uncovered_hits), (0, 3));
+    }
+    // Another node has taken a hit.
+    queues.deny_waiters_that_cannot_fit(row_ref(1), 2);
+    assert_eq!(were_woken(&flags), [true, true, false, true, false]);
+    assert_eq!(queues.demand(row_ref(1), 0, 2).uncovered_hits, 2);
+}
+
+#[test]
+fn a_long_queue_takes_no_request_in_reserve() {
+    let queues = WaitQueues::default();
+    let (mut waiting, _flags) = enqueue_waiters(&queues, &[2; ROW_WAITERS_MAX]);
+    assert!(!queues.may_wait_in_reserve(shortfall(1, 1)));
+    waiting.pop();
+    assert!(queues.may_wait_in_reserve(shortfall(1, 1)));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use weir_rules::UnixMillis;
 
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, PoolShape};
+use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::message::{PoolReport, REPORTED_IDLE_MILLIS_MAX};
 
 /// The state of one node in a pool's ledger: its last report, and the grants made since.
@@ -16,6 +17,8 @@ pub(crate) struct LedgerEntry {
     pub(crate) node: OriginIndex,
     pub(crate) report: PoolReport,
     pub(crate) granted_total: u64,
+    /// The value of `granted_total` after the last grant of which the node may return a remainder.
+    pub(crate) partial_grant_total: u64,
     /// The node's final (no longer held) token costs, held tokens and refunded tokens that have already been applied to the
     /// bucket.
     pub(crate) charged_tokens: i64,
@@ -62,6 +65,7 @@ impl LedgerEntry {
             }
             (self.granted_total, self.demand_before_recall, self.refunded) =
                 (0, 0, report.token_holds.refunded);
+            self.partial_grant_total = 0;
         }
         (self.report, self.reported_at) = (*report, now);
         self.granted_total = self.granted_total.max(report.granted_total);
@@ -108,6 +112,19 @@ impl LedgerEntry {
         } else {
             in_transit - in_transit % report.next_waiter_cost.max(1)
         }
+    }
+
+    /// Returns the tokens up to the last partial grant that are in transit, if other nodes wait for the remainder of that grant.
+    ///
+    /// They do not wait if the bucket refills that much within a timeout, or if the node refunds tokens. A flood then always
+    /// has a partial grant in transit, and the nodes would be answered one per round trip.
+    pub(crate) fn returnable_tokens(&self, shape: PoolShape, cluster: Cluster<'_>) -> u64 {
+        let in_transit = self.partial_grant_total.saturating_sub(self.report.granted_total);
+        let is_awaited = in_transit > 0
+            && self.report.token_holds.refunded == 0
+            && shape.refill_time(in_transit) > cluster.reply_timeout
+            && cluster.is_responsive(self.node);
+        if is_awaited { in_transit } else { 0 }
     }
 
     pub(crate) fn unmet_demand(&self) -> u64 {
@@ -165,6 +182,19 @@ impl LedgerEntry {
         self.granted_total = self.granted_total.saturating_add(amount);
         self.demand_before_recall = self.demand_before_recall.saturating_sub(amount);
         self.needs_reply = true;
+    }
+
+    /// Grants `amount` of the `wanted` slots or tokens to waiting requests.
+    pub(crate) fn grant_to_waiters(&mut self, amount: u64, wanted: u64) {
+        self.grant(amount);
+        let report = &self.report;
+        if amount < wanted
+            && report.shape.is_bucket()
+            && report.has_mixed_costs
+            && !report.has_queued_requests
+        {
+            self.partial_grant_total = self.granted_total;
+        }
     }
 
     /// Denies `amount` of the node's demand. The denial applies only to requests older than the report with this `serial`

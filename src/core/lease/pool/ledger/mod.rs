@@ -177,7 +177,8 @@ impl PoolLedger {
         let (mut free, is_overcommitted) = self.unleased_capacity(view);
         // The first round may have overtaken grants of tokens, which the next one returns.
         let is_last_round = self.has_finished_recall || !self.shape.is_bucket();
-        let is_final = is_round_over && is_last_round || !self.has_unused_leases(view.cluster);
+        let is_final = (is_round_over && is_last_round || !self.has_unused_leases(view.cluster))
+            && self.returnable_tokens(view.cluster) == 0;
         self.serve_waiting_nodes(&mut free, is_final, view.cluster);
         if !self.waiting_nodes.is_empty() || is_overcommitted {
             self.contended_until = now.monotonic + CONTENTION_PERIOD;
@@ -344,7 +345,7 @@ impl PoolLedger {
                 let amount = entry.grant_size(wanted, *free, is_final);
                 if amount > 0 {
                     *free -= amount;
-                    entry.grant(amount);
+                    entry.grant_to_waiters(amount, wanted);
                     entry.charge_reported_usage(&mut self.balance, self.shape);
                     self.waiting_nodes.remove(skipped);
                     self.waiting_nodes.push_back(node);
@@ -371,6 +372,7 @@ impl PoolLedger {
         let implicit = size::implicit_lease(shape.capacity, cluster.node_count);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
         let slots = slots.fold(0, u64::saturating_add);
+        let returnable = self.returnable_tokens(cluster);
         for at in 0..self.entries.len() {
             if !self.entries[at].needs_reply {
                 continue;
@@ -389,6 +391,9 @@ impl PoolLedger {
                 && (implicit == 0 || may_keep && entry.unused_lease() >= implicit);
             // Nodes apply a change of the rate at different times.
             let [nanos_to_full, held] = self.balance.deficit_and_hold_nanos(entry.report.shape, ahead);
+            // The node denies requests by these holds, so they exclude the tokens that another node may return.
+            let of_others = returnable.saturating_sub(entry.returnable_tokens(shape, cluster));
+            let held = held.saturating_sub(entry.report.shape.refill_nanos(of_others));
             let grant = PoolGrant {
                 acknowledged_serial: entry.report.serial,
                 term: entry.report.term,

@@ -26,6 +26,24 @@ pub(super) struct RecallRound {
 }
 
 impl PoolLedger {
+    /// Returns the held tokens that nodes may soon return from partial grants.
+    pub(super) fn returnable_tokens(&self, cluster: Cluster<'_>) -> u64 {
+        let entries = self.entries.iter();
+        let tokens = entries.map(|entry| entry.returnable_tokens(self.shape, cluster));
+        tokens.fold(0, u64::saturating_add)
+    }
+
+    /// Returns a test of whether the tokens that other nodes return may yet serve a request of a node. A node's own remainder
+    /// fits none of its waiting requests.
+    fn awaits_remainder<'a>(&self, cluster: Cluster<'a>) -> impl Fn(&LedgerEntry) -> bool + use<'a> {
+        let (shape, returnable) = (self.shape, self.returnable_tokens(cluster));
+        let balance = self.balance;
+        move |entry| {
+            returnable > entry.returnable_tokens(shape, cluster)
+                && balance.available_tokens(shape).saturating_add(returnable) >= entry.report.next_waiter_cost
+        }
+    }
+
     /// Denies the token requests that could not be served even if all unused leases were recalled.
     pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>) {
         if !self.shape.is_bucket() || self.waiting_nodes.is_empty() || self.has_outdated_holds() {
@@ -33,8 +51,9 @@ impl PoolLedger {
         }
         let tokens = self.balance.available_tokens(self.shape);
         let has_holders = self.has_unused_leases(cluster) || self.any_usage_unknown(cluster);
+        let awaits_remainder = self.awaits_remainder(cluster);
         for entry in &mut self.entries {
-            if !has_holders || tokens < entry.report.next_waiter_cost {
+            if (!has_holders || tokens < entry.report.next_waiter_cost) && !awaits_remainder(entry) {
                 entry.deny_demand(entry.unmet_demand(), entry.report.serial);
             }
         }
@@ -65,7 +84,7 @@ impl PoolLedger {
         self.recall_round.is_none()
             && (has_stale_slots
                 || self.next_holder_poll().is_some_and(|at| at <= now)
-                || is_short && self.has_outdated_holds()
+                || is_short && (self.has_outdated_holds() || self.returnable_tokens(cluster) > 0)
                 || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
     }
 
@@ -169,9 +188,10 @@ impl PoolLedger {
         };
         let is_conclusive = has_all_leases && !self.any_usage_unknown(cluster);
         self.has_finished_recall = true;
+        let awaits_remainder = self.awaits_remainder(cluster);
         for entry in &mut self.entries {
             let overdue = std::mem::take(&mut entry.demand_before_recall);
-            if is_conclusive {
+            if is_conclusive && !awaits_remainder(entry) {
                 entry.deny_demand(overdue, entry.serial_before_recall);
             }
         }
