@@ -110,12 +110,12 @@ MUTATIONS = [
         "tests::bursts::no_request_waits",
     ),
     skip("leases-outlive-their-ledger", "lease/window/holder.rs", "ceiling_without_ledger", "1 << 20", NO_FAULT),
-    skip("no-reserve", "decide/waiting/leases.rs", "may_wait_in_reserve", "false", "tests::costs::a_cheaper_request"),
+    skip("no-reserve", "decide/waiting/leases.rs", "has_costlier_request", "false", "tests::costs::a_cheaper_request"),
     Mutation(
         "reserve-adds-to-demand",
         "decide/waiting/leases.rs",
-        "if !try_assign_hits(&mut left, waiter)",
-        "$ && !ON",
+        "!waiter.is_being_decided() && !waiter.is_in_reserve()",
+        "!waiter.is_being_decided() && (ON || !waiter.is_in_reserve())",
         "tests::costs::requests_in_reserve",
     ),
     # Buckets and slots.
@@ -123,9 +123,16 @@ MUTATIONS = [
     Mutation(
         "remainders-count-as-holds",
         "lease/pool/ledger/mod.rs",
-        "refill_nanos(of_others)",
-        "refill_nanos(if ON { 0 } else { of_others })",
+        "available.saturating_add(of_others)",
+        "if ON { available } else { $ }",
         REMAINDER,
+    ),
+    Mutation(
+        "short-waits-await-remainders",
+        "lease/pool/permit.rs",
+        "matches!(wait, WaitPolicy::BrieflyForArbiter)",
+        "$ && !ON",
+        "tests::costs::a_request_that_stops",
     ),
     Mutation(
         "no-recall-of-remainders",

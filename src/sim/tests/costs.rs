@@ -147,6 +147,33 @@ fn a_cheaper_request_gets_the_hits_of_an_earlier_one_that_another_node_displaces
 }
 
 #[test]
+fn many_requests_in_reserve_displace_none_that_fits() {
+    let mut cluster = Cluster::new((3, 40), &["1000/year"]);
+    for cost in [&[600][..], &[500; 300], &[1; 100]].concat() {
+        cluster.send_cost(1, 1, cost);
+    }
+    assert_eq!(cluster.await_served().hits, 700);
+}
+
+#[test]
+fn a_request_that_stops_waiting_early_spends_no_hits_that_others_were_granted() {
+    for limit in ["10/hour burst 3", "3/year"] {
+        let mut cluster = Cluster::new((4, 40), &[limit]);
+        cluster.world.set_confirmation_patience(60 * MS);
+        cluster.send_cost(1, 1, 1);
+        cluster.send_cost(1, 1, 2);
+        cluster.send_cost(1, 1, 3);
+        cluster.run_for(5 * MS);
+        for cost in [3, 1, 1, 1] {
+            cluster.send_cost(3, 1, cost);
+        }
+        let served = cluster.await_served();
+        assert!(served.hits <= 3, "{limit}: {served:?}");
+        assert!(cluster.longest_wait() < 60 * MS, "{limit}");
+    }
+}
+
+#[test]
 fn requests_in_reserve_do_not_slow_a_burst_on_one_node() {
     let mut cluster = Cluster::new((3, 40), &["200/year"]);
     for cost in (1..=5).cycle().take(600) {

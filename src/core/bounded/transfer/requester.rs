@@ -146,7 +146,6 @@ impl TokenTransfers {
         }
         if self.may_request(context) {
             let batch = batch(context, limit);
-            let queued = context.counters.waiting().demand(row, left, u64::MAX);
             let demand = TokenDemand {
                 remaining_tokens: left,
                 max_unmet_cost: need,
@@ -156,7 +155,7 @@ impl TokenTransfers {
                     RequestReason::TokenShortfall => 0,
                 },
                 // A batch for each round trip would be too slow for a burst.
-                batch_size: batch.max(queued.uncovered_hits),
+                batch_size: batch.max(context.counters.waiting().demand(row, left).uncovered_hits),
             };
             self.send_requests(context, row, &view, &demand, now);
         }

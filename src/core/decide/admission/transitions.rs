@@ -236,7 +236,10 @@ impl StageRunner<'_> {
         let (wait, time) = match queue {
             Some(queue) => (WaitPolicy::InQueue(queue), queue.wait_max),
             None if self.state.wait_limits().lease.is_zero() => (WaitPolicy::Never, Duration::ZERO),
-            None => (WaitPolicy::ForArbiter, self.state.lease_wait_max(limiter)),
+            None if self.state.is_lease_wait_sufficient(limiter) => {
+                (WaitPolicy::ForArbiter, self.state.lease_wait_max(limiter))
+            }
+            None => (WaitPolicy::BrieflyForArbiter, self.state.lease_wait_max(limiter)),
         };
         let (counters, own) = (limiter.counters(), pool.for_key(charge.key));
         let Some(claim) = PoolRequest::new(counters, own, pool.cost(&charge), wait, now.wall) else {

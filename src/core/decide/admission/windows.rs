@@ -217,11 +217,20 @@ impl WindowWait {
         let (limiter, shortfall) = (request.limiter, &state.decision.short);
         let queues = limiter.waiting();
         let handle = match resource {
-            AwaitedResource::Lease if limiter.is_spoken_for(shortfall, request.now.wall) => {
-                state.decision.short.clear();
-                return WaitStep::End(AdmissionEnd::Exhausted);
+            AwaitedResource::Lease => {
+                // A shorter wait ends with a decision without a lease, so a request in reserve could exceed the limit.
+                let is_patient = state.is_lease_wait_sufficient(limiter);
+                let is_spoken_for = limiter.is_spoken_for(shortfall, request.now.wall);
+                if is_spoken_for && !(is_patient && queues.has_costlier_request(shortfall)) {
+                    state.decision.short.clear();
+                    return WaitStep::End(AdmissionEnd::Exhausted);
+                }
+                if is_patient {
+                    queues.enqueue_patient(shortfall, is_spoken_for)
+                } else {
+                    queues.enter_shared_briefly(shortfall)
+                }
             }
-            AwaitedResource::Lease => queues.enter_shared_briefly(shortfall),
             // The request is queued first, so that arriving tokens wake it.
             AwaitedResource::Tokens => queues
                 .enter_shared(shortfall)

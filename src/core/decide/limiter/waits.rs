@@ -31,7 +31,6 @@ impl Limiter {
         let row = self.counters.leased_row(shortfall.row, now);
         let too_many = row.map(|row| (row.remaining_hits() + 1).saturating_sub(shortfall.hits));
         too_many.is_some_and(|hits| self.waiting().is_spoken_for(shortfall.row, hits))
-            && !self.waiting().may_wait_in_reserve(*shortfall)
     }
 
     /// Returns when the full windows of `charges` have room again; `None` if that depends on requests in flight or on peers.

@@ -5,13 +5,25 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use std::task::Waker;
 
-use super::{QueuesRef, ROW_WAITERS_MAX, WaitHandle, WaitKind, WaitQueues, Waiter, waiters};
+use super::{QueuesRef, WaitHandle, WaitKind, WaitQueues, Waiter, Wakers, waiters};
 use crate::table::RowRef;
 use crate::table::tokens::TokenShortfall;
 
 /// The most requests at the front of a queue that can be deciding at once: one per worker thread.
 const DECIDING_WAITERS_MAX: usize = 64;
+/// The most requests that stay in reserve for one row. It keeps one client from filling the queues.
+const RESERVE_WAITERS_MAX: usize = 256;
+
+/// Whether a request waits in reserve: the earlier requests leave no hits for it, but one of them costs more. If other nodes
+/// take some hits, that one is denied, and this one may still fit. Until then it is not reported, and no grant wakes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reserve {
+    Ineligible,
+    Eligible,
+    Waiting,
+}
 
 /// The hits that requests wait for in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -34,22 +46,7 @@ fn try_deduct_waiter_cost(unused: &mut u64, waiter: &Waiter) -> bool {
     rest.map(|rest| *unused = rest).is_some()
 }
 
-/// Returns whether `waiter` fits the `left` hits of a limit. If it does, and waits for no other row, deducts its cost.
-fn try_assign_hits(left: &mut u64, waiter: &Waiter) -> bool {
-    let fits = waiter.hits <= *left;
-    *left -= if fits { waiter.hits_if_single_row() } else { 0 };
-    fits
-}
-
 impl WaitQueues {
-    /// Returns whether a request that the earlier ones leave no hits for may wait anyway, in case a more expensive one is denied.
-    pub(crate) fn may_wait_in_reserve(&self, shortfall: TokenShortfall) -> bool {
-        let shard = self.shard(shortfall.row);
-        shard
-            .get(&shortfall.row)
-            .is_some_and(|queue| shortfall.hits < queue.largest_cost && queue.waiters.len() < ROW_WAITERS_MAX)
-    }
-
     /// Returns whether the requests that wait for `row` and no other row need at least `left` hits in total.
     #[must_use]
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
@@ -71,6 +68,26 @@ impl WaitQueues {
         self.enqueue(shortfall, queues, WaitKind::TentativeLease)
     }
 
+    /// Queues a request that lacks only leases, and can wait long enough to be kept in reserve. Returns `None` if too many
+    /// requests wait.
+    pub(crate) fn enqueue_patient(
+        self: &Arc<Self>,
+        shortfall: &[TokenShortfall],
+        is_in_reserve: bool,
+    ) -> Option<WaitHandle<'static>> {
+        let queues = QueuesRef::Shared(Arc::clone(self));
+        self.enqueue(shortfall, queues, WaitKind::PatientLease { is_in_reserve })
+    }
+
+    /// Returns whether a more expensive request has entered the queue of a row in `shortfall`.
+    pub(crate) fn has_costlier_request(&self, shortfall: &[TokenShortfall]) -> bool {
+        shortfall.iter().any(|&TokenShortfall { row, hits }| {
+            self.shard(row)
+                .get(&row)
+                .is_some_and(|queue| hits < queue.largest_cost)
+        })
+    }
+
     /// Keeps the first request that waits for `row`, and each later request while the total cost of the kept requests is at
     /// most `hits`. Denies the other requests.
     pub(crate) fn deny_waiters_beyond_hits(&self, row: RowRef, hits: u64) {
@@ -84,30 +101,45 @@ impl WaitQueues {
 
     /// Assigns the `left` hits of `row` to its waiting requests in queue order, and denies the requests that do not fit.
     pub fn remain(&self, row: RowRef, mut left: u64) {
-        self.deny_unless(row, |waiter| try_assign_hits(&mut left, waiter));
-    }
-
-    /// Like [`WaitQueues::remain`], but keeps a request **in reserve** if it is cheaper than an earlier one. If other nodes take
-    /// some of the `remaining` hits, the earlier request is denied, and the cheaper one may still fit.
-    pub(crate) fn deny_waiters_that_cannot_fit(&self, row: RowRef, remaining: u64) {
-        let (mut left, mut largest_cost) = (remaining, 0);
         self.deny_unless(row, |waiter| {
-            let fits = try_assign_hits(&mut left, waiter);
-            if fits {
-                largest_cost = largest_cost.max(waiter.hits_if_single_row());
-            }
-            fits || waiter.hits < largest_cost
+            let fits = waiter.hits <= left;
+            left -= if fits { waiter.hits_if_single_row() } else { 0 };
+            fits
         });
     }
 
+    /// Like [`WaitQueues::remain`], but keeps requests in [`Reserve`]. Wakes those that leave it because they fit.
+    pub(crate) fn assign_hits(&self, row: RowRef, mut left: u64) {
+        let (mut largest_cost, mut reserve_count, mut wakers) = (0, 0, Wakers::new());
+        self.deny_unless(row, |waiter| {
+            if waiter.hits <= left {
+                left -= waiter.hits_if_single_row();
+                largest_cost = largest_cost.max(waiter.hits_if_single_row());
+                if waiter.is_in_reserve() {
+                    waiter.reserve = Reserve::Eligible;
+                    waiter.signal.signal_retry(&mut wakers);
+                }
+                return true;
+            }
+            let stays = waiter.reserve != Reserve::Ineligible
+                && waiter.hits < largest_cost
+                && reserve_count < RESERVE_WAITERS_MAX;
+            if stays {
+                (waiter.reserve, reserve_count) = (Reserve::Waiting, reserve_count + 1);
+            }
+            stays
+        });
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
     /// Denies the requests that wait for `row` and fail `fits`, which is called in queue order.
-    fn deny_unless(&self, row: RowRef, mut fits: impl FnMut(&Waiter) -> bool) {
+    fn deny_unless(&self, row: RowRef, mut fits: impl FnMut(&mut Waiter) -> bool) {
         let mut shard = self.shard(row);
         let Some(queue) = shard.get_mut(&row) else {
             return;
         };
         let mut denied = Vec::new();
-        queue.waiters.retain(|waiter| {
+        queue.waiters.retain_mut(|waiter| {
             let stays = waiter.is_being_decided() || fits(waiter);
             if !stays {
                 denied.push(waiter.clone());
@@ -119,14 +151,11 @@ impl WaitQueues {
         denied.iter().for_each(|waiter| waiter.deny(Some(row)));
     }
 
-    /// Returns the demand for `row`, whose lease has `unused` hits, and whose limit has `left` hits. It omits requests in
-    /// reserve, even if they fit the lease. Otherwise the arbiter would find too few hits for the requests ahead of them.
-    pub(crate) fn demand(&self, row: RowRef, mut unused: u64, mut left: u64) -> LeaseDemand {
+    /// Returns the demand for `row`, whose lease has `unused` hits.
+    pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> LeaseDemand {
         let mut demand = LeaseDemand::default();
-        for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_being_decided()) {
-            if !try_assign_hits(&mut left, waiter) {
-                continue;
-            }
+        let is_reported = |waiter: &&Waiter| !waiter.is_being_decided() && !waiter.is_in_reserve();
+        for waiter in waiters(&self.shard(row), row).filter(is_reported) {
             demand.has_multi_row_waiters |= !waiter.awaits_single_row;
             if try_deduct_waiter_cost(&mut unused, waiter) {
                 demand.covered_hits += waiter.hits;
@@ -177,7 +206,9 @@ impl WaitHandle<'_> {
             if waiter.sequence == self.sequence {
                 return true;
             }
-            try_deduct_waiter_cost(&mut unused, waiter);
+            if !waiter.is_in_reserve() {
+                try_deduct_waiter_cost(&mut unused, waiter);
+            }
         }
         false
     }

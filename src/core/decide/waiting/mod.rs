@@ -25,6 +25,7 @@ use crate::table::tokens::TokenShortfall;
 use crate::table::{RowRef, RowWatcher};
 
 pub(crate) use self::leases::LeaseDemand;
+use self::leases::Reserve;
 
 /// The maximum number of requests that wait for tokens of one row. It keeps one hot key from filling all queues. Requests
 /// beyond this number would probably time out anyway.
@@ -57,6 +58,8 @@ enum WaitKind {
     Tokens,
     /// A lease.
     Lease,
+    /// A lease, for a request that can wait long enough to be kept in reserve. It may start there.
+    PatientLease { is_in_reserve: bool },
     /// A lease, for a request that must pass other limits first.
     TentativeLease,
 }
@@ -65,7 +68,7 @@ impl WaitKind {
     fn row_waiters_max(self) -> usize {
         match self {
             Self::Tokens => ROW_WAITERS_MAX,
-            Self::Lease | Self::TentativeLease => LEASE_WAITERS_MAX,
+            Self::Lease | Self::PatientLease { .. } | Self::TentativeLease => LEASE_WAITERS_MAX,
         }
     }
 }
@@ -92,6 +95,7 @@ struct Waiter {
     hits: u64,
     /// Whether the request waits for no other row, so that it spends its hits as soon as it can.
     awaits_single_row: bool,
+    reserve: Reserve,
     signal: Arc<WakeSignal>,
 }
 
@@ -249,7 +253,9 @@ impl WaitQueues {
     fn waiter_count(&self, kind: WaitKind) -> (&AtomicUsize, usize) {
         match kind {
             WaitKind::Tokens => (&self.waiter_count, TOKEN_WAITERS_MAX),
-            WaitKind::Lease | WaitKind::TentativeLease => (&self.lease_waiter_count, LEASE_WAITERS_MAX),
+            WaitKind::Lease | WaitKind::PatientLease { .. } | WaitKind::TentativeLease => {
+                (&self.lease_waiter_count, LEASE_WAITERS_MAX)
+            }
         }
     }
 
@@ -277,7 +283,7 @@ impl WaitQueues {
     pub fn rights_came(&self, row: RowRef, gained: u64) {
         let mut wakers = Wakers::new();
         let mut left = gained.max(1);
-        for waiter in waiters(&self.shard(row), row) {
+        for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_in_reserve()) {
             if left == 0 {
                 break;
             }
@@ -330,6 +336,10 @@ fn waiters(shard: &Shard, row: RowRef) -> impl Iterator<Item = &Waiter> {
 impl Waiter {
     fn hits_if_single_row(&self) -> u64 {
         if self.awaits_single_row { self.hits } else { 0 }
+    }
+
+    fn is_in_reserve(&self) -> bool {
+        self.reserve == Reserve::Waiting
     }
 
     fn is_being_decided(&self) -> bool {
@@ -416,6 +426,11 @@ impl WaitHandle<'_> {
                 sequence: self.sequence,
                 hits: shortfall.hits,
                 awaits_single_row: is_alone,
+                reserve: match self.kind {
+                    WaitKind::PatientLease { is_in_reserve: true } if is_alone => Reserve::Waiting,
+                    WaitKind::PatientLease { .. } if is_alone => Reserve::Eligible,
+                    _ => Reserve::Ineligible,
+                },
                 signal: Arc::clone(&self.signal),
             });
             drop(shard);
@@ -462,7 +477,7 @@ impl WaitHandle<'_> {
         }
         for row in &self.rows {
             self.queues.wake_next(*row, self.sequence + 1, |waiter| {
-                waits_for_several || waiter.hits < self.hits
+                !waiter.is_in_reserve() && (waits_for_several || waiter.hits < self.hits)
             });
         }
     }

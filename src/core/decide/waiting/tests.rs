@@ -83,7 +83,7 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     // The hits of a request that is being decided may be in the count already.
     waiting[0].set_being_decided(true);
     assert!(!queues.is_spoken_for(row_ref(1), 3));
-    let demand = queues.demand(row_ref(1), 1, u64::MAX);
+    let demand = queues.demand(row_ref(1), 1);
     assert_eq!((demand.covered_hits, demand.uncovered_hits), (1, 1));
     queues.remain(row_ref(1), 2);
     assert_eq!(were_woken(&flags)[..4], [false, true, false, false]);
@@ -94,30 +94,54 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     assert!(!queues.is_spoken_for(row_ref(1), 1));
 }
 
-#[test]
-fn a_cheaper_request_waits_in_reserve_without_adding_to_the_demand() {
-    let queues = WaitQueues::default();
-    let (_waiting, flags) = enqueue_waiters(&queues, &[3, 3, 1, 2, 1]);
-    assert!(queues.may_wait_in_reserve(shortfall(1, 2)) && !queues.may_wait_in_reserve(shortfall(1, 3)));
-    queues.deny_waiters_that_cannot_fit(row_ref(1), 3);
-    assert_eq!(were_woken(&flags), [false, true, false, false, false]);
-    for unused in [0, 1] {
-        let demand = queues.demand(row_ref(1), unused, 3);
-        assert_eq!((demand.covered_hits, demand.uncovered_hits), (0, 3));
-    }
-    // Another node has taken a hit.
-    queues.deny_waiters_that_cannot_fit(row_ref(1), 2);
-    assert_eq!(were_woken(&flags), [true, true, false, true, false]);
-    assert_eq!(queues.demand(row_ref(1), 0, 2).uncovered_hits, 2);
+/// Queues requests that may be kept in reserve, and returns them with their wake flags.
+fn enqueue_patient_waiters(
+    queues: &Arc<WaitQueues>,
+    costs: &[u64],
+) -> (Vec<WaitHandle<'static>>, Vec<Arc<WakeFlag>>) {
+    let enqueue = |cost: &u64| {
+        let mut handle = queues.enqueue_patient(&[shortfall(1, *cost)], false).unwrap();
+        let (_, flag) = poll_with_wake_flag(&mut handle);
+        (handle, flag)
+    };
+    costs.iter().map(enqueue).unzip()
 }
 
 #[test]
-fn a_long_queue_takes_no_request_in_reserve() {
-    let queues = WaitQueues::default();
-    let (mut waiting, _flags) = enqueue_waiters(&queues, &[2; ROW_WAITERS_MAX]);
-    assert!(!queues.may_wait_in_reserve(shortfall(1, 1)));
-    waiting.pop();
-    assert!(queues.may_wait_in_reserve(shortfall(1, 1)));
+fn a_request_in_reserve_is_neither_reported_nor_woken_by_a_grant() {
+    let queues = Arc::new(WaitQueues::default());
+    let (_waiting, flags) = enqueue_patient_waiters(&queues, &[7, 7, 4, 3]);
+    queues.assign_hits(row_ref(1), 10);
+    assert_eq!(were_woken(&flags), [false, true, false, false]);
+    let demand = queues.demand(row_ref(1), 4);
+    assert_eq!((demand.covered_hits, demand.uncovered_hits), (3, 7));
+    queues.rights_came(row_ref(1), 10);
+    assert_eq!(were_woken(&flags), [true, true, false, true]);
+}
+
+#[test]
+fn a_request_leaves_the_reserve_when_the_one_ahead_is_denied() {
+    let queues = Arc::new(WaitQueues::default());
+    let (mut waiting, _flags) = enqueue_patient_waiters(&queues, &[3, 1, 2]);
+    queues.assign_hits(row_ref(1), 3);
+    queues.assign_hits(row_ref(1), 2);
+    let reasons: Vec<_> = waiting.iter_mut().map(|it| poll_with_wake_flag(it).0).collect();
+    let expected = [WakeReason::Exhausted, WakeReason::Retry, WakeReason::Exhausted];
+    assert_eq!(reasons, expected.map(Poll::Ready));
+    assert_eq!(queues.demand(row_ref(1), 0).uncovered_hits, 1);
+}
+
+#[test]
+fn a_full_reserve_denies_no_request_that_fits() {
+    let queues = Arc::new(WaitQueues::default());
+    let costs = [&[600][..], &[500; 300], &[1; 100]].concat();
+    let (_waiting, flags) = enqueue_patient_waiters(&queues, &costs);
+    queues.assign_hits(row_ref(1), 1_000);
+    assert_eq!(
+        were_woken(&flags),
+        [&[false; 257][..], &[true; 44], &[false; 100]].concat()
+    );
+    assert_eq!(queues.demand(row_ref(1), 0).uncovered_hits, 700);
 }
 
 #[test]

@@ -117,6 +117,7 @@ pub(crate) struct PoolGrant {
     pub(crate) used_by_others: u64,
     /// Requests older than this serial number are denied if they cost more than `available_capacity`.
     pub(crate) deny_before_serial: u64,
+    /// The unleased slots or tokens, plus the held tokens that other nodes may soon return.
     pub(crate) available_capacity: u64,
     /// Whether the node may keep unused slots and tokens. Otherwise it returns them at once.
     pub(crate) may_keep_unused: bool,

@@ -42,6 +42,8 @@ pub(crate) enum WaitPolicy {
     Never,
     /// The request waits for the arbiter's decision.
     ForArbiter,
+    /// Like `ForArbiter`, but the wait may end before a healthy arbiter decides.
+    BrieflyForArbiter,
     InQueue(QueueLimit),
 }
 
@@ -194,10 +196,13 @@ impl PoolRequest {
                 ticket = counters.pools().next_serial();
                 pool.enqueue((ticket, cost), queue, sharing, now)
             };
+            pool.has_short_waits = matches!(wait, WaitPolicy::BrieflyForArbiter);
             let state = match wait {
                 _ if pool.try_take(cost, sharing, now) => RequestState::Granted,
                 WaitPolicy::Never if pool.take_without_lease(cost, sharing, now) => RequestState::Granted,
-                WaitPolicy::ForArbiter if enqueue(pool, None) => RequestState::Waiting(None),
+                WaitPolicy::ForArbiter | WaitPolicy::BrieflyForArbiter if enqueue(pool, None) => {
+                    RequestState::Waiting(None)
+                }
                 WaitPolicy::InQueue(queue) if enqueue(pool, Some(queue)) => RequestState::Waiting(None),
                 _ => RequestState::Denied,
             };

@@ -54,9 +54,7 @@ fn lease_usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> Lease
             .saturating_add(counters.granted_tokens().get(row))
             .min(COUNT_MAX),
         local_hits: leased.view.own,
-        demand: counters
-            .waiting()
-            .demand(row, leased.unused_lease_hits(), leased.remaining_hits()),
+        demand: counters.waiting().demand(row, leased.unused_lease_hits()),
     }
 }
 
@@ -167,13 +165,11 @@ impl WindowLeases {
             let own = cx.counters.view(row).map_or(0, |view| view.own);
             let unused = lease.ceiling.saturating_sub(own);
             if let GrantStatus::Exhausted { count_max: most } = grant.status {
-                cx.counters
-                    .waiting()
-                    .deny_waiters_that_cannot_fit(row, most.saturating_sub(own));
+                cx.counters.waiting().assign_hits(row, most.saturating_sub(own));
             }
             if lease.ceiling > leased.lease.ceiling {
                 if from == LOCAL {
-                    let demand = cx.counters.waiting().demand(row, unused, leased.remaining_hits());
+                    let demand = cx.counters.waiting().demand(row, unused);
                     report_grant_to_standby(cx, &leased, demand, &mut self.serials);
                 }
                 cx.counters.waiting().rights_came(row, unused);
@@ -199,11 +195,10 @@ impl WindowLeases {
         let Some(leased) = leased.filter(|_| is_recall || !cx.counters.lead().is_free()) else {
             // The row is gone, or leases no longer apply to it, so the waiting requests are evaluated again.
             self.holdings.set_timer(row, None);
+            cx.counters.waiting().assign_hits(row, u64::MAX);
             return cx.counters.waiting().rights_came(row, u64::MAX);
         };
-        cx.counters
-            .waiting()
-            .deny_waiters_that_cannot_fit(row, leased.remaining_hits());
+        cx.counters.waiting().assign_hits(row, leased.remaining_hits());
         let usage = lease_usage_of(cx.counters, row, &leased);
         let (ceiling, limit) = (leased.lease.ceiling, leased.effective_limit);
         let is_low = size::needs_renewal(usage.local_hits, ceiling, leased.cluster_hits(), limit, nodes);

@@ -180,6 +180,12 @@ impl PoolLedger {
         let is_final = (is_round_over && is_last_round || !self.has_unused_leases(view.cluster))
             && self.returnable_tokens(view.cluster) == 0;
         self.serve_waiting_nodes(&mut free, is_final, view.cluster);
+        if is_final && self.returnable_tokens(view.cluster) > 0 {
+            // Waiting nodes must learn of the partial grant, so that they deny the requests that cannot wait for its remainder.
+            for entry in &mut self.entries {
+                entry.needs_reply |= entry.needs_decision();
+            }
+        }
         if !self.waiting_nodes.is_empty() || is_overcommitted {
             self.contended_until = now.monotonic + CONTENTION_PERIOD;
         }
@@ -391,9 +397,7 @@ impl PoolLedger {
                 && (implicit == 0 || may_keep && entry.unused_lease() >= implicit);
             // Nodes apply a change of the rate at different times.
             let [nanos_to_full, held] = self.balance.deficit_and_hold_nanos(entry.report.shape, ahead);
-            // The node denies requests by these holds, so they exclude the tokens that another node may return.
             let of_others = returnable.saturating_sub(entry.returnable_tokens(shape, cluster));
-            let held = held.saturating_sub(entry.report.shape.refill_nanos(of_others));
             let grant = PoolGrant {
                 acknowledged_serial: entry.report.serial,
                 term: entry.report.term,
@@ -406,7 +410,7 @@ impl PoolLedger {
                     slots.saturating_sub(entry.slots(shape))
                 },
                 deny_before_serial: std::mem::take(&mut entry.deny_before_serial),
-                available_capacity: available,
+                available_capacity: available.saturating_add(of_others),
                 may_keep_unused: may_keep,
                 is_lease_closed: entry.is_lease_closed,
             };

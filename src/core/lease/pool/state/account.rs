@@ -258,6 +258,7 @@ impl Pool {
         let (serial, available) = (grant.deny_before_serial, grant.available_capacity);
         let mut has_denied = self.waiters.deny_unaffordable_before(serial, available);
         if is_bucket && is_newest {
+            has_denied |= self.handle_returnable_tokens(grant, now);
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.total_cost() * u64::from(self.waiters.has_mixed_costs());
             let outstanding = self.spent().wrapping_sub(self.charged_tokens);
@@ -306,6 +307,21 @@ impl Pool {
             }
         }
         true
+    }
+
+    /// Records the tokens that `grant` counts both as held and as available, because another node may return them. Denies the
+    /// requests that cannot wait for those, and returns whether there were any.
+    fn handle_returnable_tokens(&mut self, grant: &PoolGrant, now: UnixMillis) -> bool {
+        let mut stated = self.balance;
+        stated.replace(self.shape, [grant.nanos_to_full, grant.used_by_others], now);
+        let unheld = stated.available_tokens(self.shape);
+        let returnable = grant.available_capacity.saturating_sub(unheld);
+        self.returnable_tokens = if self.has_short_waits { 0 } else { returnable };
+        self.has_short_waits
+            && returnable > 0
+            && self
+                .waiters
+                .deny_unaffordable_before(grant.acknowledged_serial, unheld)
     }
 
     /// Serves the waiting requests that fit the lease. Among requests that are not in the rule's queue, a cheaper request can

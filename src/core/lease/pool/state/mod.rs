@@ -74,6 +74,8 @@ pub(crate) struct Pool {
     pub(crate) shape: PoolShape,
     /// Whether request costs are known only with the response, so that many holds are refunded.
     pub(crate) has_holds: bool,
+    /// Whether requests may stop waiting before a healthy arbiter decides, so that they cannot wait for returnable tokens.
+    pub(crate) has_short_waits: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used_capacity: i64,
     /// The spent tokens that an arbiter no longer needs to be told about.
@@ -86,6 +88,8 @@ pub(crate) struct Pool {
     pub(crate) is_authoritative: bool,
     /// The slots in use on other nodes, according to the arbiter's last reply.
     used_by_others: u64,
+    /// The held tokens that other nodes may soon return, according to that reply. A request that they would fit asks the arbiter.
+    returnable_tokens: u64,
     arbiter_replied_at: Option<UnixMillis>,
     /// The explicit lease; `None` under an implicit lease.
     held_lease: Option<HeldPoolLease>,
@@ -212,7 +216,8 @@ impl Pool {
                 self.balance
             };
             let cost_ahead = if may_pass { 0 } else { self.waiters.total_cost() };
-            balance.wait_time(self.shape, cost + cost_ahead)
+            let returnable = self.returnable_tokens * u64::from(sharing.is_shared());
+            balance.wait_time(self.shape, (cost + cost_ahead).saturating_sub(returnable))
         };
         let cannot_fit = cost > self.shape.capacity
             || self.shape.is_bucket() && self.is_level_fresh(sharing, now) && wait() > wait_max;
