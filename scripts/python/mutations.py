@@ -25,6 +25,7 @@ FULL_TABLE = "differential::a_full_table"
 STARVED = "differential::a_starved_node"
 THROTTLED = "directed::a_throttled_arbiter"
 REMAINDER = "tests::costs::the_remainder"
+SHORT_WAIT = "tests::costs::a_request_that_stops"
 MIXED_FLOOD = "tests::costs::a_flood"
 BILLS = "clients::tests::bills"
 
@@ -125,14 +126,14 @@ MUTATIONS = [
         "lease/pool/ledger/mod.rs",
         "available.saturating_add(of_others)",
         "if ON { available } else { $ }",
-        REMAINDER,
+        SHORT_WAIT,
     ),
     Mutation(
         "short-waits-await-remainders",
         "lease/pool/permit.rs",
         "matches!(wait, WaitPolicy::BrieflyForArbiter)",
         "$ && !ON",
-        "tests::costs::a_request_that_stops",
+        SHORT_WAIT,
     ),
     Mutation(
         "no-recall-of-remainders",
