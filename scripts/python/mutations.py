@@ -138,7 +138,7 @@ MUTATIONS = [
     Mutation(
         "no-recall-of-remainders",
         "lease/pool/ledger/rounds.rs",
-        "self.returnable_tokens(cluster) > 0",
+        "returnable > 0",
         "$ && !ON",
         "tests::costs::no_request_times_out",
     ),

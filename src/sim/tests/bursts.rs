@@ -7,8 +7,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::LinkState;
-use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
+use weir_core::{Algorithm, Hits, Rule, SyncMode, UnixMillis};
 
+use super::pools::client_key;
 use crate::cluster::fault::Fault;
 use crate::cluster::network::LinkConfig;
 use crate::requests::request::{Request, WaitReport};
@@ -41,10 +42,9 @@ fn world_config(nodes: usize, rules: Vec<Rule>, round_trip: Duration) -> WorldCo
 }
 
 fn build_charge(rule: usize, client: u128, cost: u32) -> Charge {
-    let key = KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
     Charge {
         rule,
-        key,
+        key: client_key(client),
         hits: Hits::try_new(cost).unwrap(),
     }
 }

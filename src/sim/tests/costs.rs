@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use rand::Rng;
-use weir_core::KeyHash;
 use weir_core::decide::{Charge, Outcome};
 
-use super::pools::{Cluster, KEY, MS, SECOND, build_charge, build_rule};
+use super::pools::{Cluster, MS, SECOND, build_charge, build_rule, client_key};
 use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::{Request, UpstreamExchange, WaitReport};
@@ -22,7 +21,7 @@ impl Cluster {
     /// Sends a request whose ID is its cost. If the rule counts responses, the response refunds that cost after 20 ms.
     fn send_cost(&mut self, node: usize, client: u64, cost: u32) {
         let charge = Charge {
-            key: KeyHash(KEY.0.wrapping_mul(client.into())),
+            key: client_key(client.into()),
             ..build_charge(cost)
         };
         let exchange = UpstreamExchange {

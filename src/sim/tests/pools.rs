@@ -29,6 +29,10 @@ pub(super) fn build_rule(limits: &[&str]) -> Rule {
     Rule::new("r", limits.iter().map(|text| text.parse().unwrap()))
 }
 
+pub(super) fn client_key(client: u128) -> KeyHash {
+    KeyHash(KEY.0.wrapping_mul(client) | 1)
+}
+
 pub(super) fn build_charge(cost: u32) -> Charge {
     Charge {
         rule: 0,

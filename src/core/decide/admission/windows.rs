@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::state::{AdmissionEnd, AdmissionState, LeaseEnforcement, RequestContext};
 use crate::decide::decision::Outcome;
 use crate::decide::limiter::Limiter;
-use crate::decide::waiting::{WaitHandle, WakeReason};
+use crate::decide::waiting::{Reserve, WaitHandle, WakeReason};
 use crate::lease::window::participants::LeaseScope;
 
 /// The maximum number of times that a request can move to another queue before it is decided without a lease. A request moves
@@ -220,16 +220,16 @@ impl WindowWait {
             AwaitedResource::Lease => {
                 // A shorter wait ends with a decision without a lease, so a request in reserve could exceed the limit.
                 let is_patient = state.is_lease_wait_sufficient(limiter);
-                let is_spoken_for = limiter.is_spoken_for(shortfall, request.now.wall);
-                if is_spoken_for && !(is_patient && queues.has_costlier_request(shortfall)) {
-                    state.decision.short.clear();
-                    return WaitStep::End(AdmissionEnd::Exhausted);
-                }
-                if is_patient {
-                    queues.enqueue_patient(shortfall, is_spoken_for)
-                } else {
-                    queues.enter_shared_briefly(shortfall)
-                }
+                let reserve = match (is_patient, limiter.is_spoken_for(shortfall, request.now.wall)) {
+                    (false, false) => Reserve::Ineligible,
+                    (true, false) => Reserve::Eligible,
+                    (true, true) if queues.has_costlier_request(shortfall) => Reserve::Waiting,
+                    (_, true) => {
+                        state.decision.short.clear();
+                        return WaitStep::End(AdmissionEnd::Exhausted);
+                    }
+                };
+                queues.enqueue_for_lease(shortfall, reserve)
             }
             // The request is queued first, so that arriving tokens wake it.
             AwaitedResource::Tokens => queues

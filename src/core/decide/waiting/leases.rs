@@ -19,7 +19,7 @@ const RESERVE_WAITERS_MAX: usize = 256;
 /// Whether a request waits in reserve: the earlier requests leave no hits for it, but one of them costs more. If other nodes
 /// take some hits, that one is denied, and this one may still fit. Until then it is not reported, and no grant wakes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reserve {
+pub(crate) enum Reserve {
     Ineligible,
     Eligible,
     Waiting,
@@ -46,6 +46,13 @@ fn try_deduct_waiter_cost(unused: &mut u64, waiter: &Waiter) -> bool {
     rest.map(|rest| *unused = rest).is_some()
 }
 
+/// Returns whether `waiter` fits the hits that are `left` in a window, and deducts the hits that it is certain to spend.
+fn try_assign_hits(left: &mut u64, waiter: &Waiter) -> bool {
+    let fits = waiter.hits <= *left;
+    *left -= if fits { waiter.hits_if_single_row() } else { 0 };
+    fits
+}
+
 impl WaitQueues {
     /// Returns whether the requests that wait for `row` and no other row need at least `left` hits in total.
     #[must_use]
@@ -68,15 +75,14 @@ impl WaitQueues {
         self.enqueue(shortfall, queues, WaitKind::TentativeLease)
     }
 
-    /// Queues a request that lacks only leases, and can wait long enough to be kept in reserve. Returns `None` if too many
-    /// requests wait.
-    pub(crate) fn enqueue_patient(
+    /// Queues a request that lacks only leases. Returns `None` if too many requests wait.
+    pub(crate) fn enqueue_for_lease(
         self: &Arc<Self>,
         shortfall: &[TokenShortfall],
-        is_in_reserve: bool,
+        reserve: Reserve,
     ) -> Option<WaitHandle<'static>> {
         let queues = QueuesRef::Shared(Arc::clone(self));
-        self.enqueue(shortfall, queues, WaitKind::PatientLease { is_in_reserve })
+        self.enqueue(shortfall, queues, WaitKind::Lease(reserve))
     }
 
     /// Returns whether a more expensive request has entered the queue of a row in `shortfall`.
@@ -101,19 +107,14 @@ impl WaitQueues {
 
     /// Assigns the `left` hits of `row` to its waiting requests in queue order, and denies the requests that do not fit.
     pub fn remain(&self, row: RowRef, mut left: u64) {
-        self.deny_unless(row, |waiter| {
-            let fits = waiter.hits <= left;
-            left -= if fits { waiter.hits_if_single_row() } else { 0 };
-            fits
-        });
+        self.deny_unless(row, |waiter| try_assign_hits(&mut left, waiter));
     }
 
     /// Like [`WaitQueues::remain`], but keeps requests in [`Reserve`]. Wakes those that leave it because they fit.
     pub(crate) fn assign_hits(&self, row: RowRef, mut left: u64) {
         let (mut largest_cost, mut reserve_count, mut wakers) = (0, 0, Wakers::new());
         self.deny_unless(row, |waiter| {
-            if waiter.hits <= left {
-                left -= waiter.hits_if_single_row();
+            if try_assign_hits(&mut left, waiter) {
                 largest_cost = largest_cost.max(waiter.hits_if_single_row());
                 if waiter.is_in_reserve() {
                     waiter.reserve = Reserve::Eligible;

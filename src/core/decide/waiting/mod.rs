@@ -24,8 +24,7 @@ use smallvec::SmallVec;
 use crate::table::tokens::TokenShortfall;
 use crate::table::{RowRef, RowWatcher};
 
-pub(crate) use self::leases::LeaseDemand;
-use self::leases::Reserve;
+pub(crate) use self::leases::{LeaseDemand, Reserve};
 
 /// The maximum number of requests that wait for tokens of one row. It keeps one hot key from filling all queues. Requests
 /// beyond this number would probably time out anyway.
@@ -57,9 +56,7 @@ enum WaitKind {
     /// Tokens that peers may grant.
     Tokens,
     /// A lease.
-    Lease,
-    /// A lease, for a request that can wait long enough to be kept in reserve. It may start there.
-    PatientLease { is_in_reserve: bool },
+    Lease(Reserve),
     /// A lease, for a request that must pass other limits first.
     TentativeLease,
 }
@@ -68,7 +65,7 @@ impl WaitKind {
     fn row_waiters_max(self) -> usize {
         match self {
             Self::Tokens => ROW_WAITERS_MAX,
-            Self::Lease | Self::PatientLease { .. } | Self::TentativeLease => LEASE_WAITERS_MAX,
+            Self::Lease(_) | Self::TentativeLease => LEASE_WAITERS_MAX,
         }
     }
 }
@@ -202,7 +199,11 @@ impl WaitQueues {
 
     /// Queues a request that lacks only leases. The queue limits are higher for these.
     pub fn enter_briefly(&self, shortfall: &[TokenShortfall]) -> Option<WaitHandle<'_>> {
-        self.enqueue(shortfall, QueuesRef::Borrowed(self), WaitKind::Lease)
+        self.enqueue(
+            shortfall,
+            QueuesRef::Borrowed(self),
+            WaitKind::Lease(Reserve::Ineligible),
+        )
     }
 
     /// Like [`WaitQueues::enter`], but returns a handle that does not borrow the queues.
@@ -215,7 +216,7 @@ impl WaitQueues {
         self: &Arc<Self>,
         shortfall: &[TokenShortfall],
     ) -> Option<WaitHandle<'static>> {
-        self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Lease)
+        self.enqueue_for_lease(shortfall, Reserve::Ineligible)
     }
 
     fn enqueue<'r>(
@@ -253,9 +254,7 @@ impl WaitQueues {
     fn waiter_count(&self, kind: WaitKind) -> (&AtomicUsize, usize) {
         match kind {
             WaitKind::Tokens => (&self.waiter_count, TOKEN_WAITERS_MAX),
-            WaitKind::Lease | WaitKind::PatientLease { .. } | WaitKind::TentativeLease => {
-                (&self.lease_waiter_count, LEASE_WAITERS_MAX)
-            }
+            WaitKind::Lease(_) | WaitKind::TentativeLease => (&self.lease_waiter_count, LEASE_WAITERS_MAX),
         }
     }
 
@@ -427,8 +426,7 @@ impl WaitHandle<'_> {
                 hits: shortfall.hits,
                 awaits_single_row: is_alone,
                 reserve: match self.kind {
-                    WaitKind::PatientLease { is_in_reserve: true } if is_alone => Reserve::Waiting,
-                    WaitKind::PatientLease { .. } if is_alone => Reserve::Eligible,
+                    WaitKind::Lease(reserve) if is_alone => reserve,
                     _ => Reserve::Ineligible,
                 },
                 signal: Arc::clone(&self.signal),

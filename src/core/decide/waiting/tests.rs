@@ -42,8 +42,25 @@ fn were_woken(flags: &[Arc<WakeFlag>]) -> Vec<bool> {
 
 /// Queues one pending request for row 1 for each cost in `hits`.
 fn enqueue_waiters<'r>(queues: &'r WaitQueues, hits: &[u64]) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
+    enqueue_each(hits, |shortfall| queues.enter(shortfall))
+}
+
+/// Like [`enqueue_waiters`], but the requests may be kept in reserve.
+fn enqueue_patient_waiters<'r>(
+    queues: &Arc<WaitQueues>,
+    hits: &[u64],
+) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
+    enqueue_each(hits, |shortfall| {
+        queues.enqueue_for_lease(shortfall, Reserve::Eligible)
+    })
+}
+
+fn enqueue_each<'r>(
+    hits: &[u64],
+    enqueue: impl Fn(&[TokenShortfall]) -> Option<WaitHandle<'r>>,
+) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
     let enter = |hits: &u64| {
-        let mut waiting = queues.enter(&[shortfall(1, *hits)]).unwrap();
+        let mut waiting = enqueue(&[shortfall(1, *hits)]).unwrap();
         let (polled, flag) = poll_with_wake_flag(&mut waiting);
         assert_eq!(polled, Poll::Pending);
         (waiting, flag)
@@ -92,19 +109,6 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     // A request that also waits for another row may be denied there, so its hits are not treated as reserved.
     let _of_two = queues.enter(&[shortfall(1, 1), shortfall(2, 1)]).unwrap();
     assert!(!queues.is_spoken_for(row_ref(1), 1));
-}
-
-/// Queues requests that may be kept in reserve, and returns them with their wake flags.
-fn enqueue_patient_waiters(
-    queues: &Arc<WaitQueues>,
-    costs: &[u64],
-) -> (Vec<WaitHandle<'static>>, Vec<Arc<WakeFlag>>) {
-    let enqueue = |cost: &u64| {
-        let mut handle = queues.enqueue_patient(&[shortfall(1, *cost)], false).unwrap();
-        let (_, flag) = poll_with_wake_flag(&mut handle);
-        (handle, flag)
-    };
-    costs.iter().map(enqueue).unzip()
 }
 
 #[test]

@@ -180,7 +180,8 @@ impl PoolLedger {
         let is_final = (is_round_over && is_last_round || !self.has_unused_leases(view.cluster))
             && self.returnable_tokens(view.cluster) == 0;
         self.serve_waiting_nodes(&mut free, is_final, view.cluster);
-        if is_final && self.returnable_tokens(view.cluster) > 0 {
+        let returnable = self.returnable_tokens(view.cluster);
+        if is_final && returnable > 0 {
             // Waiting nodes must learn of the partial grant, so that they deny the requests that cannot wait for its remainder.
             for entry in &mut self.entries {
                 entry.needs_reply |= entry.needs_decision();
@@ -191,11 +192,11 @@ impl PoolLedger {
         }
         let is_contended = now.monotonic < self.contended_until;
         if is_round_over {
-            self.end_round(view.cluster, now.monotonic);
+            self.end_round(view.cluster, returnable, now.monotonic);
         }
         self.has_finished_recall &= is_contended;
-        self.deny_without_recall(view.cluster);
-        let wants_round = self.needs_recall_round(view.cluster, is_overcommitted, now.monotonic);
+        self.deny_without_recall(view.cluster, returnable);
+        let wants_round = self.needs_recall_round(view.cluster, is_overcommitted, returnable, now.monotonic);
         if wants_round && now.monotonic >= self.next_recall_round_at {
             self.start_round(view, now.monotonic, messages);
         }
@@ -204,7 +205,7 @@ impl PoolLedger {
             && self.balance.has_headroom(self.shape, view.cluster.node_count);
         let queued_costs = self.entries.iter().map(LedgerEntry::queued_cost);
         self.queued_cost = queued_costs.fold(0, u64::saturating_add);
-        self.send_grants(free, may_keep, view, messages);
+        self.send_grants(free, returnable, may_keep, view, messages);
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
@@ -368,6 +369,7 @@ impl PoolLedger {
     fn send_grants(
         &mut self,
         mut free: u64,
+        returnable: u64,
         may_keep: bool,
         view: ArbiterClusterView<'_>,
         messages: &mut Messages,
@@ -378,7 +380,6 @@ impl PoolLedger {
         let implicit = size::implicit_lease(shape.capacity, cluster.node_count);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
         let slots = slots.fold(0, u64::saturating_add);
-        let returnable = self.returnable_tokens(cluster);
         for at in 0..self.entries.len() {
             if !self.entries[at].needs_reply {
                 continue;

@@ -35,9 +35,12 @@ impl PoolLedger {
 
     /// Returns a test of whether the tokens that other nodes return may yet serve a request of a node. A node's own remainder
     /// fits none of its waiting requests.
-    fn awaits_remainder<'a>(&self, cluster: Cluster<'a>) -> impl Fn(&LedgerEntry) -> bool + use<'a> {
-        let (shape, returnable) = (self.shape, self.returnable_tokens(cluster));
-        let balance = self.balance;
+    fn awaits_remainder<'a>(
+        &self,
+        cluster: Cluster<'a>,
+        returnable: u64,
+    ) -> impl Fn(&LedgerEntry) -> bool + use<'a> {
+        let (shape, balance) = (self.shape, self.balance);
         move |entry| {
             returnable > entry.returnable_tokens(shape, cluster)
                 && balance.available_tokens(shape).saturating_add(returnable) >= entry.report.next_waiter_cost
@@ -45,13 +48,13 @@ impl PoolLedger {
     }
 
     /// Denies the token requests that could not be served even if all unused leases were recalled.
-    pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>) {
+    pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>, returnable: u64) {
         if !self.shape.is_bucket() || self.waiting_nodes.is_empty() || self.has_outdated_holds() {
             return;
         }
         let tokens = self.balance.available_tokens(self.shape);
         let has_holders = self.has_unused_leases(cluster) || self.any_usage_unknown(cluster);
-        let awaits_remainder = self.awaits_remainder(cluster);
+        let awaits_remainder = self.awaits_remainder(cluster, returnable);
         for entry in &mut self.entries {
             if (!has_holders || tokens < entry.report.next_waiter_cost) && !awaits_remainder(entry) {
                 entry.deny_demand(entry.unmet_demand(), entry.report.serial);
@@ -75,6 +78,7 @@ impl PoolLedger {
         &self,
         cluster: Cluster<'_>,
         is_overcommitted: bool,
+        returnable: u64,
         now: Duration,
     ) -> bool {
         let is_short = !self.waiting_nodes.is_empty() || is_overcommitted;
@@ -84,7 +88,7 @@ impl PoolLedger {
         self.recall_round.is_none()
             && (has_stale_slots
                 || self.next_holder_poll().is_some_and(|at| at <= now)
-                || is_short && (self.has_outdated_holds() || self.returnable_tokens(cluster) > 0)
+                || is_short && (self.has_outdated_holds() || returnable > 0)
                 || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
     }
 
@@ -178,7 +182,7 @@ impl PoolLedger {
 
     /// Ends a recall round. Denies the requests that were waiting before the round began, unless another round can still serve
     /// them.
-    pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
+    pub(super) fn end_round(&mut self, cluster: Cluster<'_>, returnable: u64, now: Duration) {
         // A recall can overtake a grant. That grant is then returned only in the next round.
         let has_all_leases = if self.shape.is_bucket() {
             self.has_finished_recall || !self.has_unused_leases(cluster)
@@ -188,7 +192,7 @@ impl PoolLedger {
         };
         let is_conclusive = has_all_leases && !self.any_usage_unknown(cluster);
         self.has_finished_recall = true;
-        let awaits_remainder = self.awaits_remainder(cluster);
+        let awaits_remainder = self.awaits_remainder(cluster, returnable);
         for entry in &mut self.entries {
             let overdue = std::mem::take(&mut entry.demand_before_recall);
             if is_conclusive && !awaits_remainder(entry) {
