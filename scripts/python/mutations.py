@@ -136,6 +136,13 @@ MUTATIONS = [
         SHORT_WAIT,
     ),
     Mutation(
+        "nodes-ignore-remainders",
+        "lease/pool/state/mod.rs",
+        "self.returnable_tokens * u64::from(sharing.is_shared())",
+        "if ON { 0 } else { $ }",
+        "tests::costs::a_request_asks",
+    ),
+    Mutation(
         "no-recall-of-remainders",
         "lease/pool/ledger/rounds.rs",
         "returnable > 0",

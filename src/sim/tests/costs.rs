@@ -106,6 +106,21 @@ fn the_remainder_of_a_partial_grant_serves_another_node() {
 }
 
 #[test]
+fn a_request_asks_for_a_remainder_that_an_earlier_reply_announced() {
+    let mut cluster = Cluster::new((4, 40), &["10/hour burst 3"]);
+    for client in 1..=80 {
+        cluster.send_cost(1, client, 1);
+        cluster.send_cost(1, client, 3);
+        cluster.run_for(10 * MS);
+        // The reply to this request says that the first node holds all tokens, and may return some.
+        cluster.send_cost(2, client, 1);
+        cluster.run_for(MS * u32::try_from(client).unwrap());
+        cluster.send_cost(2, client, 1);
+        assert_eq!(cluster.await_served().hits, 3, "client {client}");
+    }
+}
+
+#[test]
 fn no_request_times_out_if_a_node_crashes_with_a_partial_grant() {
     let mut cluster = Cluster::new((4, 40), &["10/hour burst 3"]);
     cluster.send_cost(1, 1, 1);
