@@ -150,6 +150,20 @@ MUTATIONS = [
         "tests::costs::no_request_times_out",
     ),
     Mutation(
+        "wait-outlasts-no-stall",
+        "decide/admission/state.rs",
+        "2 * peer_timeout",
+        "(2 - u32::from(ON)) * peer_timeout",
+        "tests::costs::no_request_times_out",
+    ),
+    Mutation(
+        "wait-despite-earlier-releases",
+        "lease/pool/ledger/entry.rs",
+        "cluster.all_know_remainders",
+        "($ || ON)",
+        "tests::costs::no_request_waits_for",
+    ),
+    Mutation(
         "wait-despite-refill",
         "lease/pool/ledger/entry.rs",
         "shape.refill_time(in_transit) > cluster.reply_timeout",

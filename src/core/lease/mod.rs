@@ -102,6 +102,10 @@ impl Leases {
         }
     }
 
+    pub(super) fn set_all_know_remainders(&mut self, all_know: bool) {
+        self.peers.all_know_remainders = all_know;
+    }
+
     /// Updates the nodes that take part in leases after the live peers have changed.
     pub(super) fn handle_membership(&mut self, known: KnownState<'_>) {
         let takes_part =

@@ -70,6 +70,15 @@ pub struct Attributes {
     pub limits: Option<Arc<LimitChanges>>,
 }
 
+impl Attributes {
+    /// Returns whether the node runs at least `release`, a major and a minor version. Returns false if its version is unknown.
+    pub(crate) fn runs_at_least(&self, release: (u32, u32)) -> bool {
+        let mut numbers = self.version.split('.').map(|number| number.parse().ok());
+        let mut next = || numbers.next().flatten();
+        next().zip(next()) >= Some(release)
+    }
+}
+
 /// A node's stage in leaving the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Presence {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use weir_core::decide::{Charge, Outcome};
+use weir_core::membership::{Attributes, ClusterView, Member};
 
 use super::pools::{Cluster, MS, SECOND, build_charge, build_rule, client_key};
 use super::seed_count;
@@ -44,6 +45,15 @@ impl Cluster {
             self.run_for(gap);
         }
         self.await_served()
+    }
+
+    /// Makes the arbiter of a bucket of three grant all tokens to node 1, which needs one. Node 2 then asks for another.
+    fn request_behind_partial_grant(&mut self) {
+        self.send_cost(1, 1, 1);
+        self.send_cost(1, 1, 3);
+        self.run_for(10 * MS);
+        self.send_cost(2, 1, 1);
+        self.run_for(20 * MS);
     }
 
     /// Waits for the requests that were sent since the last call.
@@ -122,16 +132,47 @@ fn a_request_asks_for_a_remainder_that_an_earlier_reply_announced() {
 
 #[test]
 fn no_request_times_out_if_a_node_crashes_with_a_partial_grant() {
-    let mut cluster = Cluster::new((4, 40), &["10/hour burst 3"]);
-    cluster.send_cost(1, 1, 1);
-    cluster.send_cost(1, 1, 3);
-    cluster.run_for(10 * MS);
-    cluster.send_cost(2, 1, 1);
-    cluster.run_for(20 * MS);
-    cluster.inject(&Fault::Crash { node: 1 });
-    assert!(cluster.await_served().hits <= 1);
-    let wait = cluster.longest_wait();
-    assert!(wait > 100 * MS && wait < SECOND / 2, "{wait:?}");
+    for wait_max in (100..=2_000).step_by(20) {
+        let mut cluster = Cluster::new((4, 40), &["10/hour burst 3"]);
+        cluster.world.set_confirmation_patience(wait_max * MS);
+        cluster.request_behind_partial_grant();
+        cluster.inject(&Fault::Crash { node: 1 });
+        assert!(cluster.await_served().hits <= 1, "{wait_max} ms");
+        let wait = cluster.longest_wait();
+        assert!(wait < SECOND / 2, "{wait_max} ms: {wait:?}");
+        assert!(wait_max < 1_000 || wait > 100 * MS, "{wait_max} ms: {wait:?}");
+    }
+}
+
+#[test]
+fn no_request_waits_for_a_remainder_while_an_earlier_release_is_live() {
+    for (version, live, hits) in [
+        ("0.8.0", true, 1),
+        ("", true, 1),
+        ("0.8.0", false, 2),
+        ("0.9.0", true, 2),
+        ("0.10.1", true, 2),
+        ("1.0.0-rc.1", true, 2),
+    ] {
+        let mut cluster = Cluster::new((4, 40), &["10/hour burst 3"]);
+        let mut view = ClusterView::default();
+        view.members.push(Member {
+            replica: cluster.world.nodes[2].replication.me().clone(),
+            address: ([127, 0, 0, 1], 1).into(),
+            is_self: false,
+            live,
+            attributes: Attributes {
+                version: version.to_owned(),
+                frame_version: Some(view.frame_version),
+                ..Attributes::default()
+            },
+        });
+        for node in &mut cluster.world.nodes {
+            node.replication.set_frame_versions(&view);
+        }
+        cluster.request_behind_partial_grant();
+        assert_eq!(cluster.await_served().hits, hits, "{version}, live: {live}");
+    }
 }
 
 #[test]

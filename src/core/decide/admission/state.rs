@@ -179,6 +179,12 @@ impl AdmissionState {
         self.wait_limits().lease >= peer_timeout(limiter.counters().round_trip())
     }
 
+    /// Returns whether the lease wait is long enough to wait for hits that an expensive request may leave unused. If a node
+    /// stalls, that takes a timeout and some round trips. A shorter wait could end with a decision that exceeds the limit.
+    pub(super) fn can_await_unused_hits(&self, limiter: &Limiter) -> bool {
+        self.wait_limits().lease >= 2 * peer_timeout(limiter.counters().round_trip())
+    }
+
     /// Handles an expired wait for an arbiter. If this node stalled, returns a later deadline, at most once per request.
     /// Otherwise records the timeout.
     pub(super) fn extend_or_expire_lease_wait(

@@ -236,7 +236,7 @@ impl StageRunner<'_> {
         let (wait, time) = match queue {
             Some(queue) => (WaitPolicy::InQueue(queue), queue.wait_max),
             None if self.state.wait_limits().lease.is_zero() => (WaitPolicy::Never, Duration::ZERO),
-            None if self.state.is_lease_wait_sufficient(limiter) => {
+            None if self.state.can_await_unused_hits(limiter) => {
                 (WaitPolicy::ForArbiter, self.state.lease_wait_max(limiter))
             }
             None => (WaitPolicy::BrieflyForArbiter, self.state.lease_wait_max(limiter)),

@@ -218,8 +218,7 @@ impl WindowWait {
         let queues = limiter.waiting();
         let handle = match resource {
             AwaitedResource::Lease => {
-                // A shorter wait ends with a decision without a lease, so a request in reserve could exceed the limit.
-                let is_patient = state.is_lease_wait_sufficient(limiter);
+                let is_patient = state.can_await_unused_hits(limiter);
                 let reserve = match (is_patient, limiter.is_spoken_for(shortfall, request.now.wall)) {
                     (false, false) => Reserve::Ineligible,
                     (true, false) => Reserve::Eligible,

@@ -52,6 +52,8 @@ use crate::slicing::{DelayedScan, SWEEP_SLICE_INTERVAL};
 
 /// The length of the outbox from which lease messages are batched.
 const UNBATCHED_FRAMES_MAX: usize = 4;
+/// The first release whose nodes know that an arbiter may wait for the remainder of a partial grant.
+const FIRST_RELEASE_WITH_REMAINDERS: (u32, u32) = (0, 9);
 
 /// The replication state machine of one node.
 pub struct Replication {
@@ -415,6 +417,9 @@ impl Replication {
         self.outbox.set_frame_version(view.frame_version);
         self.transfers.set_peer_support(self.outbox.supports_transfers());
         let live = view.members.iter().filter(|member| member.live);
+        let all_know_remainders = live
+            .clone()
+            .all(|member| member.attributes.runs_at_least(FIRST_RELEASE_WITH_REMAINDERS));
         let legacy = live.filter(|member| member.attributes.frame_version < Some(FRAME_VERSION_LEASES));
         let legacy: BTreeSet<_> = legacy.map(|member| member.replica.clone()).collect();
         let support = if legacy.contains(self.me()) {
@@ -422,6 +427,7 @@ impl Replication {
         } else {
             PeerLeaseSupport::AllExcept(legacy)
         };
+        self.leases.set_all_know_remainders(all_know_remainders);
         let (leases, known) = self.borrow_leases();
         leases.set_peer_support(known, support);
     }

@@ -18,6 +18,9 @@ pub(crate) struct Cluster<'a> {
     pub(crate) reply_timeout: Duration,
     /// The time after which a recall is sent again.
     pub(crate) retry_interval: Duration,
+    /// Whether all nodes deny the requests that cannot wait for the remainder of a partial grant. Earlier releases let those time
+    /// out, and then admit them without a lease.
+    pub(crate) all_know_remainders: bool,
 }
 
 impl Cluster<'_> {

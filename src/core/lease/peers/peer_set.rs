@@ -43,6 +43,8 @@ pub(crate) struct Peers {
     pub(crate) is_leaving: bool,
     /// Whether a node has joined, or has become reachable again.
     pub(crate) has_gained_node: bool,
+    /// See [`Cluster::all_know_remainders`].
+    pub(crate) all_know_remainders: bool,
     links: BTreeMap<OriginIndex, Link>,
     /// The peers that have finished their requests and are shutting down.
     leaving_nodes: Vec<OriginIndex>,
@@ -207,6 +209,7 @@ impl Peers {
             node_count: self.cluster_size_range.0,
             reply_timeout: self.reply_timeout(),
             retry_interval: retry_interval(self.max_round_trip) + self.retransmissions.delay(),
+            all_know_remainders: self.all_know_remainders,
         }
     }
 

@@ -134,6 +134,7 @@ impl PoolModel {
                         node_count: self.node_count as u64,
                         reply_timeout: Duration::from_secs(1),
                         retry_interval: Duration::from_secs(1),
+                        all_know_remainders: true,
                     },
                     suspects: &[origin_index(0)][..to],
                     leaving_nodes: &[],

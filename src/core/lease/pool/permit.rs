@@ -42,7 +42,7 @@ pub(crate) enum WaitPolicy {
     Never,
     /// The request waits for the arbiter's decision.
     ForArbiter,
-    /// Like `ForArbiter`, but the wait may end before a healthy arbiter decides.
+    /// Like `ForArbiter`, but the wait is too short for the remainder of a partial grant.
     BrieflyForArbiter,
     InQueue(QueueLimit),
 }

@@ -171,6 +171,7 @@ impl LeaseModel {
                     node_count: self.cluster_size_seen_by(to),
                     reply_timeout: Duration::from_secs(1),
                     retry_interval: Duration::from_secs(1),
+                    all_know_remainders: true,
                 };
                 for (peer, count) in node.hits_by_node.into_iter().enumerate() {
                     node.ledger.merge_count(origin_index(peer), count);

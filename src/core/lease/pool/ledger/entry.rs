@@ -121,6 +121,7 @@ impl LedgerEntry {
     pub(crate) fn returnable_tokens(&self, shape: PoolShape, cluster: Cluster<'_>) -> u64 {
         let in_transit = self.partial_grant_total.saturating_sub(self.report.granted_total);
         let is_awaited = in_transit > 0
+            && cluster.all_know_remainders
             && self.report.token_holds.refunded == 0
             && shape.refill_time(in_transit) > cluster.reply_timeout
             && cluster.is_responsive(self.node);

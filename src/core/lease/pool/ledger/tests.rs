@@ -70,6 +70,7 @@ impl HolderAndArbiter {
             node_count: LAGGING_HOLDER_SHARING.node_count,
             reply_timeout: Duration::from_secs(1),
             retry_interval: Duration::from_millis(10),
+            all_know_remainders: true,
         };
         let view = ArbiterClusterView {
             cluster,

@@ -74,7 +74,7 @@ pub(crate) struct Pool {
     pub(crate) shape: PoolShape,
     /// Whether request costs are known only with the response, so that many holds are refunded.
     pub(crate) has_holds: bool,
-    /// Whether requests may stop waiting before a healthy arbiter decides, so that they cannot wait for returnable tokens.
+    /// Whether requests stop waiting too soon to wait for returnable tokens.
     pub(crate) has_short_waits: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used_capacity: i64,
