@@ -163,7 +163,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let gained = cumulative.saturating_sub(*known);
         *known += gained;
         if gained > 0 {
-            entry_or_default(&mut self.open_requests, grantor).close_request();
+            // The grant probably includes any known gain. Asking again could outlast the waits of requests that fit.
+            *entry_or_default(&mut self.open_requests, grantor) = RequestState::default();
         }
         gained
     }

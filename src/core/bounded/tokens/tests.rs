@@ -308,6 +308,21 @@ fn an_empty_reply_that_a_gain_has_overtaken_causes_one_more_request() {
 }
 
 #[test]
+fn a_peer_that_grants_its_last_tokens_after_a_gain_is_not_asked_again() {
+    let mut exchange = TokenExchange::<u8>::new();
+    let last_token = TokenReply {
+        granted: 1,
+        empty: true,
+    };
+    exchange.set_largest_waiter(2);
+    assert_eq!(exchange.poll_asks(NOW, 0, (1, 1), [(1, 0)]).len(), 1);
+    exchange.handle_gain_of(1);
+    assert_eq!(exchange.handle_answer(1, last_token, NOW), 1);
+    assert!(exchange.is_exhausted([1]));
+    assert!(exchange.poll_asks(NOW, 1, (1, 1), [(1, 0)]).is_empty());
+}
+
+#[test]
 fn an_empty_reply_does_not_count_after_a_later_one_with_tokens_left() {
     let mut exchange = TokenExchange::<u8>::new();
     let reply = |empty| TokenReply { granted: 1, empty };
