@@ -270,6 +270,21 @@ MUTATIONS = [
         "",
         "tests::pools::a_node_that_returns",
     ),
+    # Transfers of tokens in bounded mode.
+    Mutation(
+        "gains-need-an-open-request",
+        "bounded/tokens/mod.rs",
+        "state.has_peer_gained = true;",
+        "state.has_peer_gained = !ON || state.attempts > 0;",
+        "tokens::tests::a_gain_between_two_empty_replies",
+    ),
+    Mutation(
+        "gains-outlast-grants",
+        "bounded/tokens/mod.rs",
+        "*entry_or_default(&mut self.open_requests, grantor) = RequestState::default();",
+        "if ON { entry_or_default(&mut self.open_requests, grantor).close_request(); } else { $ }",
+        "tokens::tests::a_peer_that_grants_its_last_tokens",
+    ),
     # Faults and their reports.
     skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", THROTTLED),
     Mutation(

@@ -308,6 +308,26 @@ fn an_empty_reply_that_a_gain_has_overtaken_causes_one_more_request() {
 }
 
 #[test]
+fn a_gain_between_two_empty_replies_to_earlier_requests_is_remembered() {
+    let mut exchange = TokenExchange::<u8>::new();
+    let empty = TokenReply {
+        granted: 0,
+        empty: true,
+    };
+    let retry_at = NOW + RETRY_DELAY_MAX;
+    exchange.set_largest_waiter(1);
+    for at in [NOW, retry_at] {
+        assert_eq!(exchange.poll_asks(at, 0, (1, 1), [(1, 0)]).len(), 1);
+    }
+    exchange.handle_answer(1, empty, retry_at);
+    assert!(exchange.is_exhausted([1]));
+    exchange.handle_gain_of(1);
+    exchange.handle_answer(1, empty, retry_at);
+    assert!(!exchange.is_exhausted([1]));
+    assert_eq!(exchange.poll_asks(retry_at, 0, (1, 1), [(1, 0)]).len(), 1);
+}
+
+#[test]
 fn a_peer_that_grants_its_last_tokens_after_a_gain_is_not_asked_again() {
     let mut exchange = TokenExchange::<u8>::new();
     let last_token = TokenReply {
