@@ -285,6 +285,14 @@ MUTATIONS = [
         "if ON { entry_or_default(&mut self.open_requests, grantor).close_request(); } else { $ }",
         "tokens::tests::a_peer_that_grants_its_last_tokens",
     ),
+    skip("unspent-grants-stay", "bounded/tokens/mod.rs", "allow_retry_by", "", "tests::bounded::tokens_that_a_peer"),
+    Mutation(
+        "grants-are-asked-back-at-once",
+        "bounded/transfer/donor.rs",
+        "let retry_at =",
+        "if ON { transfers.record_peer_gain(requester.id_hash()); } $",
+        "tests::bounded::few_requests_time_out",
+    ),
     # Faults and their reports.
     skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", THROTTLED),
     Mutation(

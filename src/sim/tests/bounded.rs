@@ -2,15 +2,20 @@
 //!
 //! `WEIR_SCHEDULES` sets the number of seeds, and `WEIR_SEED` the first. A failure prints its seed and the end of its trace.
 
-use weir_core::WindowLimit;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use weir_core::decide::Charge;
+use weir_core::{Period, UnixMillis, WindowLimit};
 
+use super::pools::{MS, SECOND, build_charge, build_rule, client_key};
 use super::{env_number_or, seed_count};
 use crate::cluster::fault::FaultReport;
-use crate::requests::request::WaitReport;
+use crate::requests::request::{Request, WaitReport};
 use crate::scenarios::bounded::{
     BoundedReport, BoundedScenario, BoundedSchedule, RequestDistribution, run_bounded,
 };
 use crate::world::config::InjectedBug;
+use crate::world::state::World;
 
 /// Runs the schedule for `seed`. If it violates an invariant, the error has the end of its trace.
 fn run_seed(seed: u64) -> Result<BoundedReport, String> {
@@ -140,6 +145,44 @@ fn a_demand_that_a_replicated_grant_has_met_takes_no_further_tokens() {
         let (report, _) = report.unwrap_or_else(|(violation, _)| panic!("seed {seed}: {violation}"));
         assert_eq!(report.last, (12, 12), "seed {seed}");
     }
+}
+
+#[test]
+fn few_requests_time_out_in_bursts_of_different_costs_that_exhaust_two_windows() {
+    const CLUSTERS: u64 = 10;
+    const CLIENTS: u64 = 150;
+    const BURST: u64 = 12;
+    let rule = build_rule(&["1000/minute", "1000/hour"]);
+    let mut config = BoundedSchedule::quiet(3, rule.windows[0], RequestDistribution::Burst, 1).world;
+    (config.rules, config.judge) = (vec![rule], false);
+    (config.link.delay, config.link.jitter) = (2 * MS, MS / 5);
+    config.starts_at = UnixMillis(Period::Hour.window_at(config.starts_at).end.0 - 5_000);
+    // The default wait at this round-trip time.
+    let wait = 36 * MS;
+    let mut timed_out = 0;
+    for seed in 0..CLUSTERS {
+        let mut world = World::new(config.clone(), seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
+        world.run_until(7 * SECOND).unwrap();
+        for client in 1..=CLIENTS {
+            let before = world.oracle.total;
+            for _ in 0..BURST {
+                let charge = Charge {
+                    key: client_key((seed * CLIENTS + client).into()),
+                    ..build_charge(rng.random_range(1..=500))
+                };
+                let request = Request::with_one_charge(charge, wait);
+                world.arrive(rng.random_range(0..3), request).unwrap();
+                let gap = MS * rng.random_range(0..=660) / 1_000;
+                world.run_until(world.now() + gap).unwrap();
+            }
+            world.run_until(world.now() + wait + MS).unwrap();
+            assert!(world.oracle.total > before, "seed {seed}, client {client}");
+        }
+        timed_out += world.waits().timed_out;
+    }
+    // About 2.5% time out, and over 4% if a grantor asks for its tokens again at once.
+    assert!(timed_out * 30 < CLUSTERS * CLIENTS * BURST, "{timed_out}");
 }
 
 /// Returns the first seed and violation in which `sabotage` causes or permits over-admission.

@@ -195,6 +195,13 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
+    /// Allows the next request to `peer` no later than `at`. An empty peer still counts as empty, so no client waits for it.
+    pub(super) fn allow_retry_by(&mut self, peer: P, at: Duration) {
+        if let Some((_, state)) = self.open_requests.iter_mut().find(|(other, _)| *other == peer) {
+            state.retry_at = state.retry_at.min(Some(at));
+        }
+    }
+
     /// Handles a peer's token request. `has_priority` is true if the requester has the higher
     /// [`super::token_contention_priority`] for this row. The grant is deducted from `account` before this returns.
     pub fn handle_ask(

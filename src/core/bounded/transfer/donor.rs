@@ -5,7 +5,7 @@ use weir_rules::Now;
 
 use super::account::RowAccount;
 use crate::bounded::token_contention_priority;
-use crate::bounded::tokens::{TokenReply, TokenRequest};
+use crate::bounded::tokens::{RETRY_DELAY_MAX, TokenReply, TokenRequest};
 use crate::bounded::transfer::{KnownState, TokenTransfers, zero_grant};
 use crate::gossip::codec::TransferKind;
 use crate::gossip::log::version_log::OriginIndex;
@@ -28,7 +28,7 @@ impl TokenTransfers {
             return zero_grant(true);
         };
         let left = self.raise_allowance(context, row, &view);
-        let reply = self.grant(context, requester, row, &view, request);
+        let reply = self.grant(context, requester, row, &view, request, now);
         // Tokens are worth waiting for if the successor is about to inherit them, or the window's share is not decided yet.
         let are_coming = if self.has_stopped {
             left > 0
@@ -49,6 +49,7 @@ impl TokenTransfers {
         row: RowRef,
         view: &RowView,
         request: TokenRequest,
+        now: Now,
     ) -> TokenReply {
         if !self.holdings.has_shares() {
             return zero_grant(true);
@@ -71,10 +72,14 @@ impl TokenTransfers {
         let reply = transfers.handle_request(peer_request, has_priority, waiting, &mut account);
         let granted = reply.granted - before;
         self.stats.granted += granted;
-        // The requester announces no tokens that its waiting request can spend, although another window may still deny that request.
+        // The requester announces no tokens that its waiting request can spend, although another window may still deny that
+        // request. Asking for them at once would make two nodes swap their tokens until their requests time out.
         if (1..=granted).contains(&request.need) {
-            transfers.record_peer_gain(requester.id_hash());
-            self.clear_exhausted(context, row);
+            let retry_at = now.monotonic + RETRY_DELAY_MAX;
+            transfers.allow_retry_by(requester.id_hash(), retry_at);
+            if transfers.retry_at() > Some(retry_at) {
+                self.schedule_retry(row, Some(retry_at));
+            }
         }
         self.recompute_peer_hits(context, row);
         reply

@@ -90,6 +90,11 @@ impl RowTransfers {
         self.exchange.handle_gain_of(peer);
     }
 
+    /// Allows the next token request to `peer` no later than `at`.
+    pub(super) fn allow_retry_by(&mut self, peer: u64, at: Duration) {
+        self.exchange.allow_retry_by(peer, at);
+    }
+
     /// Returns the total tokens granted to this replica.
     pub(super) fn received_tokens(&self) -> u64 {
         self.exchange.allowance(0)
