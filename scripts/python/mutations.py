@@ -287,6 +287,13 @@ MUTATIONS = [
     ),
     skip("unspent-grants-stay", "bounded/tokens/mod.rs", "allow_retry_by", "", "tests::bounded::tokens_that_a_peer"),
     Mutation(
+        "exhaustion-outlasts-grants",
+        "bounded/transfer/donor.rs",
+        "transfers.retry_at() > Some(retry_at)",
+        "$ && !ON",
+        "transfer::tests::an_exhausted_node_asks",
+    ),
+    Mutation(
         "grants-are-asked-back-at-once",
         "bounded/transfer/donor.rs",
         "let retry_at =",

@@ -3,10 +3,11 @@ mod evictions;
 
 use proptest::prelude::*;
 use rand::Rng as _;
-use weir_rules::{KeyHash, Period, Window};
+use weir_rules::{Hits, KeyHash, Period, Window};
 
 use super::*;
 use crate::bounded::{TokenReply, TokenRequest};
+use crate::decide::Charge;
 use crate::gossip::Replication;
 use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
@@ -200,6 +201,37 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
         assert_eq!(cluster.admitted_hits(1), 9, "{:?}", cluster.request_counts);
     }
+}
+
+#[test]
+fn an_exhausted_node_asks_for_a_grant_that_its_requester_did_not_spend() {
+    let limiters = build_limiters(2, 100);
+    let mut cluster = TestCluster::new(&limiters, 100, 1);
+    cluster.assign_all_shares();
+    // Node 0 keeps 10 tokens, and learns that node 1 has none.
+    for (node, hits) in [(1, 50), (0, 40), (0, 20)] {
+        cluster.submit_request(node, 1, hits);
+    }
+    cluster.run_for_millis(200);
+    assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 1);
+    // A request waits for these tokens at node 1, but does not spend them.
+    let charge = Charge {
+        rule: 0,
+        key: key_hash(1),
+        hits: Hits::try_new(10).unwrap(),
+    };
+    let decision = limiters[1].check(&[charge], cluster.now(1).wall);
+    let waiting = limiters[1].waiting().enter(&decision.short).unwrap();
+    assert!(limiters[1].want(&decision.short));
+    cluster.run_for_millis(5);
+    drop(waiting);
+    assert_eq!(cluster.nodes[1].replication.transfer_stats().received, 10);
+
+    cluster.run_for_millis(120);
+    // The first request causes the ask, but does not wait for a peer that was empty.
+    send_load(&mut cluster, &[0], (1, 1), 10);
+    send_load(&mut cluster, &[0], (1, 1), 10);
+    assert_eq!(cluster.admitted_hits(1), 100, "{:?}", cluster.request_counts);
 }
 
 #[test]
