@@ -27,6 +27,7 @@ THROTTLED = "directed::a_throttled_arbiter"
 REMAINDER = "tests::costs::the_remainder"
 SHORT_WAIT = "tests::costs::a_request_that_stops"
 MIXED_FLOOD = "tests::costs::a_flood"
+STEADY_SWAPS = "tests::bounded::steady_requests_use"
 BILLS = "clients::tests::bills"
 
 
@@ -299,6 +300,20 @@ MUTATIONS = [
         "let retry_at =",
         "if ON { transfers.record_peer_gain(requester.id_hash()); } $",
         "tests::bounded::few_requests_time_out",
+    ),
+    Mutation(
+        "swaps-repeat",
+        "bounded/transfer/donor.rs",
+        "requester.id() < context.origins.local_id()",
+        "$ && !ON",
+        STEADY_SWAPS,
+    ),
+    Mutation(
+        "empty-replies-overtake-grants",
+        "bounded/tokens/mod.rs",
+        "self.recheck_at = Some(at);",
+        "if !ON { $ }",
+        STEADY_SWAPS,
     ),
     # Faults and their reports.
     skip("no-pauses", "lease/peers/stall.rs", "record_iteration_gap", "", THROTTLED),

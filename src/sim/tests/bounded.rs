@@ -2,6 +2,8 @@
 //!
 //! `WEIR_SCHEDULES` sets the number of seeds, and `WEIR_SEED` the first. A failure prints its seed and the end of its trace.
 
+use std::time::Duration;
+
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::Charge;
@@ -129,8 +131,8 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
 
 #[test]
 fn tokens_that_a_peer_gains_after_an_empty_reply_are_spent() {
-    // In the first schedule, a second window keeps the peer from spending them. In the others, its news overtakes the reply.
-    for seed in [54_472, 64_203, 73_926] {
+    // In the first two schedules, a second window keeps the peer from spending them. In the others, its news overtakes the reply.
+    for seed in [54_472, 95_140, 64_203, 73_926] {
         let report = run_seed(seed).unwrap_or_else(|violation| panic!("{violation}"));
         assert!(!report.unjudged, "seed {seed}");
     }
@@ -147,23 +149,57 @@ fn a_demand_that_a_replicated_grant_has_met_takes_no_further_tokens() {
     }
 }
 
+/// Returns a healthy cluster with `limit` per minute and per hour, two seconds into both windows.
+fn start_with_two_windows(nodes: usize, limit: u64, link_delay: Duration, seed: u64) -> World {
+    let rule = build_rule(&[&format!("{limit}/minute"), &format!("{limit}/hour")]);
+    let mut config = BoundedSchedule::quiet(nodes, rule.windows[0], RequestDistribution::Burst, 1).world;
+    // Each admission is still checked against the limit.
+    (config.rules, config.judge) = (vec![rule], false);
+    (config.link.delay, config.link.jitter) = (link_delay, MS / 5);
+    config.starts_at = UnixMillis(Period::Hour.window_at(config.starts_at).end.0 - 5_000);
+    let mut world = World::new(config, seed);
+    world.run_until(7 * SECOND).unwrap();
+    world
+}
+
+#[test]
+fn steady_requests_use_the_last_tokens_of_two_windows_although_two_nodes_swap_them() {
+    const CLIENTS: u64 = 100;
+    const LIMIT: u64 = 21;
+    // The default wait at this round-trip time.
+    let wait = 28 * MS;
+    for seed in 0..20 {
+        let mut world = start_with_two_windows(2, LIMIT, MS, seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
+        for client in 1..=CLIENTS {
+            let deadline = world.now() + 250 * MS;
+            while world.oracle.total < client * LIMIT {
+                assert!(world.now() < deadline, "seed {seed}, client {client}");
+                let charge = Charge {
+                    key: client_key((seed * CLIENTS + client).into()),
+                    ..build_charge(1)
+                };
+                let request = Request::with_one_charge(charge, wait);
+                world.arrive(rng.random_range(0..2), request).unwrap();
+                let gap = MS * rng.random_range(0..=660) / 1_000;
+                world.run_until(world.now() + gap).unwrap();
+            }
+            world.run_until(world.now() + wait + MS).unwrap();
+        }
+    }
+}
+
 #[test]
 fn few_requests_time_out_in_bursts_of_different_costs_that_exhaust_two_windows() {
     const CLUSTERS: u64 = 10;
     const CLIENTS: u64 = 150;
     const BURST: u64 = 12;
-    let rule = build_rule(&["1000/minute", "1000/hour"]);
-    let mut config = BoundedSchedule::quiet(3, rule.windows[0], RequestDistribution::Burst, 1).world;
-    (config.rules, config.judge) = (vec![rule], false);
-    (config.link.delay, config.link.jitter) = (2 * MS, MS / 5);
-    config.starts_at = UnixMillis(Period::Hour.window_at(config.starts_at).end.0 - 5_000);
     // The default wait at this round-trip time.
     let wait = 36 * MS;
     let mut timed_out = 0;
     for seed in 0..CLUSTERS {
-        let mut world = World::new(config.clone(), seed);
+        let mut world = start_with_two_windows(3, 1_000, 2 * MS, seed);
         let mut rng = SmallRng::seed_from_u64(seed);
-        world.run_until(7 * SECOND).unwrap();
         for client in 1..=CLIENTS {
             let before = world.oracle.total;
             for _ in 0..BURST {

@@ -71,6 +71,8 @@ pub struct TokenExchange<P> {
     granted_by_peer: SmallVec<[(P, u64); 2]>,
     open_requests: SmallVec<[(P, RequestState); OPEN_REQUESTS_MAX]>,
     max_waiting_cost: u64,
+    /// The time until which a grant of this replica may be in transit or unspent, although a peer replies that it is empty.
+    recheck_at: Option<Duration>,
     safety_rules: ActiveSafetyRules,
 }
 
@@ -108,6 +110,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
             granted_by_peer: SmallVec::new(),
             open_requests: SmallVec::new(),
             max_waiting_cost: 0,
+            recheck_at: None,
             safety_rules: ActiveSafetyRules::ALL,
         }
     }
@@ -180,7 +183,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         state.close_request();
         if !state.has_peer_gained {
             state.is_peer_out_of_tokens = true;
-            state.retry_at = Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY));
+            let recheck_at = self.recheck_at.filter(|at| *at > now);
+            state.retry_at = recheck_at.or(Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY)));
         }
         gained
     }
@@ -196,7 +200,9 @@ impl<P: Copy + Ord> TokenExchange<P> {
     }
 
     /// Allows the next request to `peer` no later than `at`. An empty peer still counts as empty, so no client waits for it.
+    /// An empty reply that arrives before `at` also expires then, because its sender may not have received the grant yet.
     pub(super) fn allow_retry_by(&mut self, peer: P, at: Duration) {
+        self.recheck_at = Some(at);
         if let Some((_, state)) = self.open_requests.iter_mut().find(|(other, _)| *other == peer) {
             state.retry_at = state.retry_at.min(Some(at));
         }

@@ -75,7 +75,9 @@ impl TokenTransfers {
         // The requester announces no tokens that its waiting request can spend, although another window may still deny that
         // request. Asking for them at once would make two nodes swap their tokens until their requests time out.
         if (1..=granted).contains(&request.need) {
-            let retry_at = now.monotonic + RETRY_DELAY_MAX;
+            // Two nodes that ask at the same time swap again, so one goes first. The order must be the same in every window.
+            let goes_second = requester.id() < context.origins.local_id();
+            let retry_at = now.monotonic + RETRY_DELAY_MAX + RETRY_DELAY_MAX / 2 * u32::from(goes_second);
             transfers.allow_retry_by(requester.id_hash(), retry_at);
             if transfers.retry_at() > Some(retry_at) {
                 self.schedule_retry(row, Some(retry_at));
